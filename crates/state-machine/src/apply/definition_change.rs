@@ -31,9 +31,9 @@ pub(super) fn finish(
         return Ok(());
     }
     for dataset in changed {
-        let Some(new) = live(draft.view(), dataset)? else { continue };
+        let Some(new) = stored(draft.view(), dataset)? else { continue };
         check_consistent(draft, before, dataset, &new)?;
-        let Some(old) = live(before, dataset)?.filter(|old| *old != new) else { continue };
+        let Some(old) = stored(before, dataset)?.filter(|old| *old != new) else { continue };
         check_fenced(draft, (&old, &new), is_conditional)?;
         if old.properties == Properties::default() && new.properties == old.properties {
             continue;
@@ -50,7 +50,7 @@ pub(super) fn finish(
 /// The part of [`finish`] that holds after each step, for a [`super::Preview`].
 pub(super) fn check_step(draft: &Draft<'_>, before: &dyn View) -> Result<(), Stop> {
     for dataset in changed_tables(draft) {
-        if let Some(new) = live(draft.view(), dataset)? {
+        if let Some(new) = stored(draft.view(), dataset)? {
             check_consistent(draft, before, dataset, &new)?;
         }
     }
@@ -64,10 +64,12 @@ fn changed_tables(draft: &Draft<'_>) -> BTreeSet<DatasetKey> {
     of_tables.filter_map(Key::object_dataset).chain(reshaped).collect()
 }
 
-/// Returns the newest definition of a table that is neither dropped nor only reserved.
-fn live(view: &dyn View, dataset: DatasetKey) -> Result<Option<DatasetDefinition>, Stop> {
+/// Returns the newest definition of a table that is neither purged nor only reserved.
+fn stored(view: &dyn View, dataset: DatasetKey) -> Result<Option<DatasetDefinition>, Stop> {
     match catalog::dataset(view, dataset, LogIndex::MAX)? {
-        Some(table) if !table.dropped => Ok(catalog::definition(view, dataset, LogIndex::MAX)?),
+        Some(table) if !catalog::is_purged(view, &table)? => {
+            Ok(catalog::definition(view, dataset, LogIndex::MAX)?)
+        }
         Some(_) | None => Ok(None),
     }
 }
@@ -81,7 +83,7 @@ fn check_consistent(
     new: &DatasetDefinition,
 ) -> Result<(), Stop> {
     let Err(contradiction) = check_parts(draft, new) else { return Ok(()) };
-    let origin = match (live(before, dataset)?, catalog::clone_of(draft.view(), dataset)?) {
+    let origin = match (stored(before, dataset)?, catalog::clone_of(draft.view(), dataset)?) {
         (None, Some(clone)) => catalog::definition(before, clone.source, clone.at)?,
         (old, _) => old,
     };
