@@ -170,7 +170,7 @@ pub use spill::hash_join::{HashJoin, Pairing};
 pub use spill::hashes::Hashes;
 pub use spill::spool::Spool;
 pub use spill::{Spill, SpillDirectory, threshold};
-pub use statement::checks::{CHECKED_TABLE, violations};
+pub use statement::checks::{CHECKED_TABLE, violations, violations_with};
 pub use statement::clones::{CatalogStatement, NewClone};
 pub use statement::create_table::{bound_columns, storable};
 pub use statement::ddl::{Ddl, DdlAction, NewSequence, Reshaping, TableDefinition};

@@ -9,6 +9,7 @@
 )]
 
 use alluvium_types as types;
+use alluvium_types::limits::KEY_BYTES_MAX;
 use alluvium_types::{KeyBlock, KeyBlockBuilder, KeyValue, encode_key};
 use arrow::array::{
     Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Decimal128Array, FixedSizeBinaryArray,
@@ -20,6 +21,38 @@ use arrow::datatypes::DataType;
 use crate::Error;
 use crate::conform::conform_column;
 use crate::key_text;
+
+/// The most bytes that a number or a boolean takes in an encoded key.
+const NUMBER_BYTES_MAX: usize = 17;
+
+/// Returns the rows whose keys are too long for a tombstone, each with its error. The rows must be
+/// conformed, and their keys are encoded only if a value is long enough to matter.
+///
+/// # Errors
+/// As [`KeyEncoder::encode_rows`].
+pub fn long_keys(schema: &types::Schema, rows: &RecordBatch) -> Result<Vec<(usize, Error)>, Error> {
+    let bytes_max = |column: &ArrayRef| {
+        let longest = match column.data_type() {
+            DataType::Utf8 => column.as_string::<i32>().offsets().lengths().max(),
+            DataType::Binary => column.as_binary::<i32>().offsets().lengths().max(),
+            DataType::FixedSizeBinary(width) => usize::try_from(*width).ok(),
+            _ => return NUMBER_BYTES_MAX,
+        };
+        // A tag and a terminator, and each byte may be escaped.
+        2 + 2 * longest.unwrap_or(0)
+    };
+    let (columns, mut found) = (schema.key_columns.iter(), Vec::new());
+    if KEY_BYTES_MAX < columns.filter_map(|it| rows.column_by_name(it)).map(bytes_max).sum() {
+        KeyEncoder::new(schema)?.encode_rows(rows, |row, key| {
+            if KEY_BYTES_MAX < key.len() {
+                let error = types::Error::KeyTooLong { limit: KEY_BYTES_MAX, length: key.len() };
+                found.push((row, error.into()));
+            }
+            Ok(())
+        })?;
+    }
+    Ok(found)
+}
 
 /// Encodes the keys of one schema's rows.
 #[derive(Debug, Clone)]

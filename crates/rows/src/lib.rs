@@ -11,6 +11,7 @@
 //! | `ipc`, `split` | the body of a log entry; splitting batches to fit |
 //! | `stream` | Arrow IPC streams from clients |
 //! | `keys` | key encoding |
+//! | [`omitted`] | values that single rows leave to their column's default |
 //! | `adapt` | reading old rows under a newer schema |
 //! | `sort` | sorting the rows of a compaction |
 //! | [`cast`], [`text`] | SQL casts; JSON and CSV output |
@@ -30,6 +31,7 @@ mod key_text;
 mod keys;
 mod layout;
 mod lz4;
+pub mod omitted;
 pub mod schema;
 mod size;
 mod sort;
@@ -46,7 +48,7 @@ pub use adapt::adapt;
 pub use conform::conform;
 pub use error::{Error, StreamFault};
 pub use ipc::{decode_body, encode_body, join_keys, keys_part, rows_part};
-pub use keys::KeyEncoder;
+pub use keys::{KeyEncoder, long_keys};
 pub use schema::{INDEX_COLUMN, INDEX_FIELD_ID, from_arrow, to_arrow, with_index};
 pub use size::slice_bytes;
 pub use sort::{SortedRows, Sorter};

@@ -315,6 +315,9 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         Command::Catalog(change) => version_of_catalog(change),
         Command::Erasure(change) => change.format(),
         Command::Keep(Keep { change: KeepChange::Detach, .. }) => CLONE_FORMAT,
+        Command::Keyed(crate::KeyedWrite {
+            write: crate::RowWrite::TombstoneOfKey { .. }, ..
+        }) => DEPENDENCY_FORMAT,
         Command::Keyed(keyed) => version_of(&keyed.write.command()).max(KEYED_FORMAT),
         Command::Transaction(transaction) => {
             transaction.steps.iter().map(version_of_step).fold(3, u16::max)

@@ -36,6 +36,20 @@ pub fn violations(
     constraints: &[Constraint],
     dialect: Dialect,
 ) -> Result<Statement, Error> {
+    violations_with(table, constraints, dialect, None)
+}
+
+/// As [`violations`]. With a column that identifies the rows, it returns all that violate a
+/// constraint, and that column last.
+///
+/// # Errors
+/// As [`violations`].
+pub fn violations_with(
+    table: &str,
+    constraints: &[Constraint],
+    dialect: Dialect,
+    position: Option<&str>,
+) -> Result<Statement, Error> {
     let (mut values, mut any) = (Vec::new(), Vec::new());
     for Constraint { kind, columns, .. } in constraints {
         let ConstraintKind::Check(stored) = kind else { continue };
@@ -46,12 +60,14 @@ pub fn violations(
             any.last().cloned().into_iter().chain(columns.iter().map(|it| build::column(&[], it))),
         );
     }
+    values.extend(position.map(|it| build::column(&[], it)));
     let any = any.into_iter().reduce(|one, other| build::binary(one, BinaryOperator::Or, other));
     let items: Vec<SelectItem> =
         (0..).zip(values).map(|(nth, it)| build::item(it, &format!("c{nth}"))).collect();
     let mut query = Rows::of(build::table(exact_name(table), None)).filter(any).select(items);
     let (limit, limit_by) = (Some(build::number(1)), Vec::new());
-    query.limit_clause = Some(LimitClause::LimitOffset { limit, offset: None, limit_by });
+    query.limit_clause =
+        position.is_none().then_some(LimitClause::LimitOffset { limit, offset: None, limit_by });
     Ok(Statement::of_query(&"(the check constraints of new rows)".into(), query))
 }
 

@@ -34,6 +34,10 @@ pub(super) fn apply(
         RowWrite::Upsert(write) => upsert::apply(draft, write, body),
         RowWrite::Tombstone(write) => tombstone::apply(draft, write, body),
         RowWrite::Transaction(write) => transaction::apply(draft, write),
+        RowWrite::TombstoneOfKey { tombstone: write, schema_version, key } => {
+            tombstone::check_key(draft, write.dataset, (*schema_version, key))?;
+            tombstone::apply(draft, write, body)
+        }
     }?;
     if !written.is_empty() {
         let index = draft.index;
@@ -59,6 +63,7 @@ fn answer_shares(
         RowWrite::Append(_)
         | RowWrite::Upsert(_)
         | RowWrite::Tombstone(_)
+        | RowWrite::TombstoneOfKey { .. }
         | RowWrite::Transaction(_) => {
             return Err(
                 draft.illegal("only an append or upsert without a session has shares, at most 256")

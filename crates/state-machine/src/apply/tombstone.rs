@@ -1,6 +1,8 @@
 //! Tombstone: keys hide the rows that have them and a lower index.
 
-use alluvium_types::{LogIndex, Outcome, Tombstone, TombstoneSource};
+use alluvium_types::{
+    DatasetKey, LogIndex, Outcome, Rejection, Schema, SchemaVersion, Tombstone, TombstoneSource,
+};
 use bytes::Bytes;
 
 use crate::record::DatasetRecord;
@@ -34,6 +36,19 @@ pub(super) fn apply(
     counters.keys_hidden = counters.keys_hidden.saturating_add(keys);
     draft.put_small(Table::Counters, Key::dataset(command.dataset), &counters);
     Ok(Outcome::Tombstoned { keys })
+}
+
+/// Rejects keys that were encoded for other key columns or types than the table has now.
+pub(super) fn check_key(
+    draft: &Draft<'_>,
+    dataset: DatasetKey,
+    (found, key): (SchemaVersion, &Schema),
+) -> Result<(), Stop> {
+    let current = draft.live_dataset(dataset)?.schema_version;
+    match catalog::schema(draft.view(), dataset, current, LogIndex::MAX)?.has_key_of(key) {
+        true => Ok(()),
+        false => Err(Rejection::SchemaVersion { found, current }.into()),
+    }
 }
 
 /// Refuses a dataset whose rows cannot be named.

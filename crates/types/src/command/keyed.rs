@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Append, Command, Tombstone, Transaction, Upsert};
-use crate::{DatasetKey, LogIndex, SessionRef};
+use crate::{DatasetKey, LogIndex, Schema, SchemaVersion, SessionRef};
 
 /// A write, with the keys that it depends on and those that it changes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -41,6 +41,15 @@ pub enum RowWrite {
     Tombstone(Tombstone),
     /// As [`Command::Transaction`].
     Transaction(Transaction),
+    /// As [`Command::Tombstone`], but rejected if the table has another primary key by now.
+    TombstoneOfKey {
+        /// The keys to delete.
+        tombstone: Tombstone,
+        /// The version of the schema under which they were encoded.
+        schema_version: SchemaVersion,
+        /// The key columns of that schema.
+        key: Schema,
+    },
 }
 
 impl RowWrite {
@@ -50,7 +59,9 @@ impl RowWrite {
         match self.clone() {
             Self::Append(append) => Command::Append(append),
             Self::Upsert(upsert) => Command::Upsert(upsert),
-            Self::Tombstone(tombstone) => Command::Tombstone(tombstone),
+            Self::Tombstone(tombstone) | Self::TombstoneOfKey { tombstone, .. } => {
+                Command::Tombstone(tombstone)
+            }
             Self::Transaction(transaction) => Command::Transaction(transaction),
         }
     }
