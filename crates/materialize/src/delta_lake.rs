@@ -122,6 +122,18 @@ pub async fn delta_lake_versions(bucket: &Bucket, dataset: DatasetKey) -> Result
     list_versions(bucket, &name_of(dataset)).await
 }
 
+/// Returns whether a table has a log whose newest version may let other programs write to it.
+///
+/// # Errors
+/// The bucket's.
+pub async fn is_delta_lake_writable(bucket: &Bucket, dataset: DatasetKey) -> Result<bool, Error> {
+    let name = name_of(dataset);
+    let Some(newest) = list_versions(bucket, &name).await?.pop() else { return Ok(false) };
+    let commit = bucket.get(name.commit(newest).path()).await?;
+    let snapshot = commit.as_deref().and_then(snapshot::Snapshot::parse);
+    Ok(snapshot.is_none_or(|it| !actions::Features::of(&it.protocol).is_read_only))
+}
+
 async fn list_versions(bucket: &Bucket, name: &DeltaLakeName) -> Result<Vec<u64>, Error> {
     let listed = bucket.list_outside(&name.log()).await?;
     let mut versions: Vec<u64> = listed.iter().filter_map(|key| name.version(key)).collect();

@@ -42,7 +42,8 @@ pub use compact::{compact, erase};
 pub use context::{FileContext, LogSource, file_key, object_key, parquet_recipe, storage_digest};
 pub use delta_lake::{
     DeletedRows, DeltaLakeFinding, DeltaLakeFormat, DeltaLakeTable, DeltaLakeWriter,
-    delete_delta_lake, delta_lake_versions, is_manifest_of, verify_delta_lake, write_delta_lake,
+    delete_delta_lake, delta_lake_versions, is_delta_lake_writable, is_manifest_of,
+    verify_delta_lake, write_delta_lake,
 };
 pub use deltas::read_delta;
 pub use error::{Error, LogError, Sums};

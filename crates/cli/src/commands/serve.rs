@@ -289,6 +289,15 @@ async fn bootstrap_admin(node: Node, mut stopping: watch::Receiver<bool>) {
     }
 }
 
+/// Closes the Delta logs of earlier releases to other writers, also with `--delta-lake off`. It
+/// never returns.
+async fn protect_delta_lake(node: Node) {
+    if let Err(error) = Box::pin(node.protect_delta_lake()).await {
+        tracing::warn!(reason = failures::chain(&error), "cannot make the Delta logs read-only");
+    }
+    pending::<()>().await;
+}
+
 /// Serves until a signal or a fault; returns the signals when the node asks to be opened anew.
 async fn serve(
     Ports { server, sessions, needs_admin }: Ports,
@@ -333,6 +342,7 @@ async fn serve(
     let served = tokio::select! {
         served = ports => served,
         () = fault => Ok(()),
+        () = protect_delta_lake(node.clone()) => Ok(()),
     };
     let closing = node.shutdown();
     match end.try_recv() {

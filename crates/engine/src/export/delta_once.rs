@@ -1,15 +1,18 @@
-//! Delta Lake versions on request, for a node that runs too briefly to have the exporter's job.
+//! Delta Lake versions on request, for a node that does not run the exporter's job.
 
 use std::time::Duration;
 
-use alluvium_materialize::{DeletedRows, DeltaLakeFormat, delta_lake_versions};
+use alluvium_materialize::{
+    DeletedRows, DeltaLakeFormat, delta_lake_versions, is_delta_lake_writable,
+};
+use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_storage::Bucket;
 use alluvium_storage::layout::outside::DeltaLakeName;
-use alluvium_types::DatasetKey;
+use alluvium_types::{DatasetKey, LogIndex};
 
 use crate::config::DeltaLake;
-use crate::error::Error;
+use crate::error::{Error, error_chain};
 use crate::export::delta_cleanup::Manifests;
 use crate::export::delta_lake::{DeltaExporter, is_without_tables};
 use crate::export::delta_table::TableExport;
@@ -17,6 +20,8 @@ use crate::export::delta_table::TableExport;
 /// A version waits for the seal or compaction that it needs for this many polls.
 const POLLS_MAX: u32 = 1_200;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause before the logs that may still admit writers are checked again.
+const PROTECT_AGAIN: Duration = Duration::from_secs(10);
 
 impl DeltaExporter {
     /// Publishes one table, or else all that have a Delta log. Returns those that are still behind.
@@ -47,6 +52,47 @@ impl DeltaExporter {
             }
         }
         Ok(behind)
+    }
+
+    /// Adds a read-only version to each log that admits other writers. It returns when none is left,
+    /// so for a shared bucket it waits until this node leads.
+    pub(crate) async fn protect_logs(&self) -> Result<(), Error> {
+        if self.cx.config.delta_lake != DeltaLake::Off {
+            return Ok(());
+        }
+        self.cx.lifecycle.until_caught_up().await;
+        let mut pending = self.exported_tables()?;
+        loop {
+            let mut left = Vec::new();
+            for table in pending {
+                let is_protected = self.protect_log(table.dataset).await.unwrap_or_else(|error| {
+                    let (table, error) = (table.name.as_str(), error_chain(&error));
+                    tracing::info!(table, error, "could not make a Delta log read-only");
+                    false
+                });
+                left.extend((!is_protected).then_some(table));
+            }
+            if left.is_empty() {
+                return Ok(());
+            }
+            pending = left;
+            tokio::time::sleep(PROTECT_AGAIN).await;
+        }
+    }
+
+    /// Returns whether a table is known to have no log that admits other writers.
+    async fn protect_log(&self, key: DatasetKey) -> Result<bool, Error> {
+        let table = catalog::dataset(self.cx.view(), key, LogIndex::MAX)?;
+        let Some(table) = table.filter(|table| !table.dropped) else { return Ok(true) };
+        if !self.cx.writes_to(&table.bucket) {
+            return Ok(false);
+        }
+        let bucket = match self.inventory.buckets.bucket_in_use(&table.bucket).await {
+            Err(error) if is_without_tables(&error) => return Ok(true),
+            bucket => bucket?,
+        };
+        Ok(!is_delta_lake_writable(&bucket, key).await?
+            || self.publish(Some(key)).await?.is_empty())
     }
 
     async fn catch_up(

@@ -22,4 +22,17 @@ impl Node {
         };
         self.parts.integrity.exporter.publish(only).await
     }
+
+    /// Adds a read-only version to each Delta log that an earlier release left open to other
+    /// writers. In a cluster it may not return, so run it beside other work, and drop it at any time.
+    ///
+    /// It does nothing unless [`Config::delta_lake`](crate::Config::delta_lake) is `Off`: with any
+    /// other value, the node does this by itself.
+    ///
+    /// # Errors
+    /// If the metadata cannot be read. A bucket that fails is tried again.
+    pub async fn protect_delta_lake(&self) -> Result<(), Error> {
+        self.who().check_role(Role::Admin)?;
+        self.parts.integrity.exporter.protect_logs().await
+    }
 }

@@ -1,7 +1,7 @@
 //! The actions that describe a table, and their schema in a checkpoint.
 //!
 //! Source: "Actions", "Table Features" and "Checkpoints" of the Delta protocol. Invariant: a table
-//! requires no reader feature that it has never used.
+//! requires no reader feature that it has never used, and a writer feature that no other program has.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,32 +17,42 @@ use crate::Error;
 
 const VECTORS: &str = "deletionVectors";
 const LOCAL_TIME: &str = "timestampNtz";
+/// A writer feature that no other program knows, so that each refuses to change the table. The
+/// listed files are the only copy of the rows, and `VACUUM` would delete them.
+const READ_ONLY: &str = "alluviumReadOnly";
 
-/// The table features that readers must support.
+/// The table features that readers and writers must support.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Features {
     pub(super) has_vectors: bool,
     has_local_time: bool,
+    /// False in the versions that releases up to 9db9ac46 wrote.
+    pub(super) is_read_only: bool,
 }
 
 impl Features {
     /// Returns the features that these columns and `add` actions use.
     pub(super) fn needed(columns: &Columns, files: &BTreeMap<String, Value>) -> Self {
         let has_vectors = files.values().any(|add| add.get("deletionVector").is_some());
-        Self { has_vectors, has_local_time: columns.has_local_time }
+        Self { has_vectors, has_local_time: columns.has_local_time, is_read_only: false }
     }
 
     /// Returns the features that a `protocol` action lists.
     pub(super) fn of(protocol: &Value) -> Self {
-        let listed = protocol["readerFeatures"].as_array();
+        let listed = protocol["writerFeatures"].as_array();
         let has = |feature: &str| listed.is_some_and(|all| all.iter().any(|one| one == feature));
-        Self { has_vectors: has(VECTORS), has_local_time: has(LOCAL_TIME) }
+        Self {
+            has_vectors: has(VECTORS),
+            has_local_time: has(LOCAL_TIME),
+            is_read_only: has(READ_ONLY),
+        }
     }
 
     pub(super) fn union(self, other: Self) -> Self {
         Self {
             has_vectors: self.has_vectors || other.has_vectors,
             has_local_time: self.has_local_time || other.has_local_time,
+            is_read_only: self.is_read_only || other.is_read_only,
         }
     }
 
@@ -50,12 +60,17 @@ impl Features {
     pub(super) fn protocol(self) -> Value {
         let features =
             [self.has_vectors.then_some(VECTORS), self.has_local_time.then_some(LOCAL_TIME)];
-        let features: Vec<&str> = features.into_iter().flatten().collect();
-        match features.is_empty() {
-            true => json!({ "minReaderVersion": 1, "minWriterVersion": 2 }),
-            false => json!({
+        let reader: Vec<&str> = features.into_iter().flatten().collect();
+        let mut writer = reader.clone();
+        writer.extend(self.is_read_only.then_some(READ_ONLY));
+        match (reader.is_empty(), writer.is_empty()) {
+            (true, true) => json!({ "minReaderVersion": 1, "minWriterVersion": 2 }),
+            (true, false) => {
+                json!({ "minReaderVersion": 1, "minWriterVersion": 7, "writerFeatures": writer })
+            }
+            (false, _) => json!({
                 "minReaderVersion": 3, "minWriterVersion": 7,
-                "readerFeatures": features, "writerFeatures": features,
+                "readerFeatures": reader, "writerFeatures": writer,
             }),
         }
     }

@@ -285,3 +285,39 @@ fn deletion_vectors_are_enabled_when_first_used_and_stay_enabled() {
     lake.compact();
     assert_eq!(declared(&mut lake), [true; 2]);
 }
+
+#[test]
+fn a_version_that_admits_writers_verifies_and_is_followed_by_one_that_does_not() {
+    for (format, deleted) in [(INDEXES, false), (INDEXES, true), (CONTIGUOUS, false)] {
+        let mut lake = Lake::new();
+        lake.append(&[row(b"a", "1"), row(b"b", "1")]);
+        lake.seal();
+        if deleted {
+            lake.tombstone(&[b"a"]);
+        }
+        let (name, old) =
+            (name_of(lake.dataset), publish(&mut lake, &mut DeltaLakeWriter::new(format)));
+        let is_writable = |lake: &Lake| {
+            block_on(is_delta_lake_writable(&lake.bucket, lake.dataset)).expect("reads")
+        };
+        assert!(!is_writable(&lake));
+
+        let commit = get(&lake, &name.commit(old));
+        let mut released = snapshot::Snapshot::parse(&commit).expect("parses");
+        let mut features = actions::Features::of(&released.protocol);
+        features.is_read_only = false;
+        released.protocol = features.protocol();
+        let (commit, checkpoint) = (released.commit(old, None, 0), released.checkpoint());
+        block_on(lake.bucket.put_outside(&name.commit(old), commit.clone())).expect("puts");
+        block_on(lake.bucket.put_outside(&name.checkpoint(old), checkpoint.expect("encodes")))
+            .expect("puts");
+        assert!(is_writable(&lake));
+        assert_eq!(findings(&lake, Some(old)), []);
+
+        let new = publish(&mut lake, &mut DeltaLakeWriter::new(format));
+        assert!(old < new && !is_writable(&lake));
+        assert_eq!(get(&lake, &name.commit(old)), commit);
+        assert_eq!(findings(&lake, Some(new)), []);
+        assert_eq!(read(&lake, new), lake.expected(lake.last()));
+    }
+}

@@ -196,6 +196,7 @@ impl DeltaLakeWriter {
         }
         let columns = Columns::new(schema);
         let mut features = actions::Features::needed(&columns, &files);
+        features.is_read_only = true;
         // `compacted` exists for readers that refuse a table with the feature of deletion vectors.
         let is_compacted = self.format == DeltaLakeFormat::LogIndexes(DeletedRows::Rewritten);
         if let Some(previous) = log.snapshot().filter(|_| !is_compacted) {
