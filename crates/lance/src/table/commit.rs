@@ -207,7 +207,7 @@ impl Table {
         }
         let (bucket, key) = (&self.store.bucket, self.store.name.manifest(version));
         let object = draft.encode(version, &key).await.map_err(library)?;
-        let stored = StoredManifest::decode(version, &key, object.clone()).await;
+        let stored = StoredManifest::decode(version, &key, object.clone()).await?;
         let stored = stored.ok_or_else(|| invalid(format!("cannot decode version {version}")))?;
         match bucket.put_new(&key, object).await {
             Ok(_) => {}

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use alluvium_materialize::lance::backend::LanceError;
 use alluvium_storage::{Error, Result};
 use object_store::ObjectMeta;
 use object_store::path::Path;
@@ -64,15 +65,15 @@ impl<'a> Listing<'a> {
     }
 }
 
-pub(super) async fn read_manifest(store: &TableStore, version: u64) -> Result<Found> {
+pub(super) async fn read_manifest(store: &TableStore, version: u64) -> Result<Found, LanceError> {
     let key = store.name.manifest(version);
     match store.read_with_header(&key).await {
         Ok(object) => {
-            let decoded = StoredManifest::decode(version, &key, object).await;
+            let decoded = StoredManifest::decode(version, &key, object).await?;
             Ok(decoded.map_or(Found::Corrupt, |manifest| Found::Intact(Box::new(manifest))))
         }
         Err(Error::Missing { .. }) => Ok(Found::Missing),
         Err(error) if error.is_corruption() => Ok(Found::Corrupt),
-        Err(error) => Err(error),
+        Err(error) => Err(error.into()),
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::sync::Arc;
 
-use alluvium_materialize::lance::backend::Twin;
+use alluvium_materialize::lance::backend::{LanceError, Twin};
 use alluvium_materialize::lance::index::is_private_label;
 use alluvium_storage::layout::lance::{LanceTableName, TwinName};
 use alluvium_types::{FileId, LogIndex, SchemaVersion};
@@ -29,6 +29,11 @@ use crate::store::checksum::{HEADER_BYTES, with_header};
 use crate::twin::name_of;
 use crate::twin::recipe::FILE_VERSION;
 
+/// The newest format of a manifest. Format 2 adds the second index section and the search efforts.
+/// The engine builds segments that need it only from cluster format 14 on.
+const FORMAT: u32 = 2;
+/// Absent in format 1, and in the manifests of format 2 that release 9db9ac46 wrote.
+const FORMAT_KEY: &str = "alluvium.manifest_format";
 const LOG_INDEX_KEY: &str = "alluvium.log_index";
 const SCHEMA_VERSION_KEY: &str = "alluvium.schema_version";
 /// The offset of the index section with all segments, if some are private.
@@ -89,6 +94,10 @@ impl Draft {
             (LOG_INDEX_KEY.to_owned(), self.log_index.0.to_string()),
             (SCHEMA_VERSION_KEY.to_owned(), self.schema_version.0.to_string()),
         ]);
+        let has_private = self.indices.iter().any(|segment| is_private_label(&segment.name));
+        if has_private || !self.efforts.is_empty() {
+            manifest.table_metadata.insert(FORMAT_KEY.to_owned(), FORMAT.to_string());
+        }
         for (id, effort) in self.efforts {
             manifest.table_metadata.insert(format!("{EFFORT_KEY}{id}"), effort.to_string());
         }
@@ -100,7 +109,7 @@ impl Draft {
         let mut writer = memory.create(key).await?;
         writer.write_all(&[0; HEADER_BYTES]).await?;
         let mut indices = self.indices;
-        if indices.iter().any(|segment| is_private_label(&segment.name)) {
+        if has_private {
             let all = pb::IndexSection { indices: indices.iter().map(Into::into).collect() };
             let offset = writer.write_protobuf(&all).await?;
             manifest.table_metadata.insert(INDEX_SECTION_KEY.to_owned(), offset.to_string());
@@ -116,21 +125,44 @@ impl Draft {
 
 impl StoredManifest {
     /// Decodes an object that matched its header; `None` if it is not what we write under `key`.
-    pub(super) async fn decode(version: u64, key: &Path, object: Bytes) -> Option<Self> {
-        let header = object.get(..HEADER_BYTES)?.to_vec();
+    pub(super) async fn decode(
+        version: u64,
+        key: &Path,
+        object: Bytes,
+    ) -> Result<Option<Self>, LanceError> {
+        let Some(header) = object.get(..HEADER_BYTES).map(<[u8]>::to_vec) else { return Ok(None) };
         let (path, size) = (key.clone(), Some(object.len() as u64));
         let naming_scheme = ManifestNamingScheme::V2;
         let location = ManifestLocation { version, path, size, naming_scheme, e_tag: None };
         let memory = ObjectStore::memory();
-        memory.inner.put(key, object.into()).await.ok()?;
-        let mut manifest = read_manifest(&memory, key, size).await.ok()?;
-        if manifest.version != version {
+        let read = async {
+            memory.inner.put(key, object.into()).await.ok()?;
+            read_manifest(&memory, key, size).await.ok()
+        };
+        let Some(manifest) = read.await else { return Ok(None) };
+        match manifest.table_metadata.get(FORMAT_KEY).map_or(Ok(1), |it| it.parse::<u32>()) {
+            Ok(1..=FORMAT) => Ok(Self::from_manifest(manifest, location, header, &memory).await),
+            Ok(0) | Err(_) => Ok(None),
+            Ok(found) => {
+                Err(LanceError::NewerManifest { key: key.to_string(), found, supported: FORMAT })
+            }
+        }
+    }
+
+    /// `memory` has the object at `location`.
+    async fn from_manifest(
+        mut manifest: Manifest,
+        location: ManifestLocation,
+        header: Vec<u8>,
+        memory: &ObjectStore,
+    ) -> Option<Self> {
+        if manifest.version != location.version {
             return None;
         }
         if let Some(offset) = manifest.table_metadata.get(INDEX_SECTION_KEY) {
             manifest.index_section = Some(offset.parse().ok()?);
         }
-        let indices = read_manifest_indexes(&memory, &location, &manifest).await.ok()?;
+        let indices = read_manifest_indexes(memory, &location, &manifest).await.ok()?;
         let metadata = &manifest.table_metadata;
         let log_index = LogIndex(metadata.get(LOG_INDEX_KEY)?.parse().ok()?);
         let schema_version = SchemaVersion(metadata.get(SCHEMA_VERSION_KEY)?.parse().ok()?);

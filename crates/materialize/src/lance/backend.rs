@@ -40,7 +40,7 @@ pub trait LanceTable: fmt::Debug + Send + Sync {
     /// Describes the newest version. It finds missing objects, but does not read twins.
     ///
     /// # Errors
-    /// The bucket failed. A missing or corrupt table is not an error.
+    /// The bucket failed, or `NewerManifest`. A missing or corrupt table is not an error.
     async fn state(&self) -> Result<TableState, LanceError>;
 
     /// As [`LanceTable::state`], after reading every object of the newest version and comparing it
@@ -254,6 +254,11 @@ pub enum LanceError {
     /// A commit would lower the table's log index.
     #[error("cannot commit log index {index}: the Lance table is already at log index {newest}")]
     StaleIndex { index: LogIndex, newest: LogIndex },
+    /// A newer release wrote the manifest. Unlike a corrupt one, it is never replaced.
+    #[error(
+        "Lance manifest {key} has format {found}, but this binary supports formats up to {supported}; upgrade it"
+    )]
+    NewerManifest { key: String, found: u32, supported: u32 },
     /// Lance failed, panicked or refused its input.
     #[error("Lance operation failed")]
     Library {
@@ -271,6 +276,7 @@ impl LanceError {
             Self::Storage(error) => Self::kind_of_storage(error),
             Self::Corrupt { .. } => ErrorKind::Corrupt,
             Self::Conflict { .. } | Self::StaleIndex { .. } => ErrorKind::Unavailable,
+            Self::NewerManifest { .. } => ErrorKind::InvalidArgument,
             Self::Library { kind, .. } => *kind,
         }
     }

@@ -86,6 +86,9 @@ impl Indexer {
         let (Some(current), Some(measured)) = (table.sample(index), &record.measured) else {
             return Ok(());
         };
+        if !self.can_build(table, index, current.file) {
+            return Ok(());
+        }
         let history = catalog::trials(cx.view(), key, &record.name)?;
         let changed_at = catalog::counters(cx.view(), key)?.changed_at;
         let (policy, in_round) =

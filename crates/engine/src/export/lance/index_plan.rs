@@ -4,10 +4,12 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use alluvium_materialize::lance::index::{
-    IndexedVersion, NewSegment, Segment, VectorForm, export_label, label,
+    IndexedVersion, NewSegment, Segment, VectorForm, export_label, is_private_label, label,
 };
 use alluvium_state_machine::record::{DatasetRecord, IndexRecord};
 use alluvium_types::{Field, FileId, IndexMethod};
+
+use crate::export::lance::segment_builder::APPROXIMATE_VECTORS_MIN;
 
 /// A table with the Lance version that its indexes are built on.
 #[derive(Debug)]
@@ -53,6 +55,13 @@ impl IndexedTable {
     pub(super) fn current(&self, index: &StoredIndex, file: FileId) -> Option<&Segment> {
         let found = Segment::find(&self.segments, &index.record, file);
         found.filter(|segment| segment.label == label(&index.record, index.record.method()))
+    }
+
+    /// Returns whether a segment may need manifest format 2: it is private, or has a search effort.
+    pub(super) fn needs_manifest_format_2(&self, new: &NewSegment) -> bool {
+        let rows = self.version.version().files.get(&new.file).map_or(0, |it| it.twin.rows);
+        is_private_label(&new.label)
+            || (new.method.metric().is_some() && APPROXIMATE_VECTORS_MIN <= rows)
     }
 
     /// Returns the segments that no reader uses: those of dropped indexes, finished trials and

@@ -12,6 +12,7 @@ use alluvium_materialize::lance::index::{NewSegment, Segment, label, segment_col
 use alluvium_query::QueryEngine;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{DatasetRecord, IndexRecord};
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
     Command, DatasetKey, FileId, IndexChange, IndexOptions, LogIndex, Maintenance,
 };
@@ -180,6 +181,20 @@ impl Indexer {
         all.into_iter().find(|it| (&it.name, it.created_at) == own).map(|it| it.options)
     }
 
+    /// Returns whether every member could read a manifest with the segment of a file. Until then
+    /// queries use an older segment, or scan the file.
+    pub(super) fn can_build(
+        &self,
+        table: &IndexedTable,
+        index: &StoredIndex,
+        file: FileId,
+    ) -> bool {
+        let LanceExporter { cx, proposer, .. } = self.lance.as_ref();
+        !table.needs_manifest_format_2(&index.new_segment(index.record.method(), file))
+            || cx.is_single_node()
+            || proposer.cluster_format().is_ok_and(|format| IDENTITY_FORMAT <= format)
+    }
+
     /// Takes the next step of a table. Returns whether there was one.
     async fn advance(
         &self,
@@ -195,8 +210,11 @@ impl Indexer {
         let key = |(step, index, file): &(Step, &StoredIndex, FileId)| {
             (*step, label(&index.record, index.record.method()), *file)
         };
-        let steps =
-            table.steps().into_iter().filter(|(step, ..)| measures || *step != Step::Measure);
+        let steps = table.steps().into_iter().filter(|(step, index, file)| match step {
+            Step::Export => true,
+            Step::Build => self.can_build(table, index, *file),
+            Step::Measure => measures,
+        });
         let steps: Vec<_> = steps.map(|step| (key(&step), step.1)).collect();
         attempts.retain(|key, _| steps.iter().any(|(listed, _)| listed == key));
         let is_due =
@@ -274,6 +292,9 @@ impl Indexer {
     ) -> Result<bool, Error> {
         let LanceExporter { cx, directory, .. } = self.lance.as_ref();
         self.lance.confirm_writer(&table.record).await?;
+        if table.needs_manifest_format_2(new) {
+            Box::pin(self.lance.proposer.require_format(IDENTITY_FORMAT)).await?;
+        }
         let needed = table.version.version().files.get(&new.file).map_or(0, |it| it.twin.bytes);
         if self.lance.free_bytes(&table.record) < needed {
             return Err(FileError::NoSpaceForTwin { file: new.file, needed }.into());

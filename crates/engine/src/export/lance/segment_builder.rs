@@ -15,7 +15,7 @@ use crate::export::lance::index_plan::StoredIndex;
 use crate::export::lance::recall::Queries;
 
 /// A segment with fewer vectors is exact: quantizers need more to train on.
-const APPROXIMATE_VECTORS_MIN: u64 = 512;
+pub(super) const APPROXIMATE_VECTORS_MIN: u64 = 512;
 /// The factors for the search parameters that are tried on each form.
 const EFFORTS: [u32; 4] = [1, 2, 4, 8];
 
