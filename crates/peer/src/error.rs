@@ -79,6 +79,18 @@ pub enum Error {
         /// The cause.
         reason: String,
     },
+    /// A join address belongs to another cluster than the node does.
+    #[error(
+        "cannot join {member}: it belongs to cluster {found}, but the data directory belongs to cluster {own}; use a new directory, or an address of its own cluster"
+    )]
+    OtherCluster {
+        /// The address.
+        member: String,
+        /// The ID of the cluster there.
+        found: String,
+        /// The ID of this node's cluster.
+        own: String,
+    },
     /// The transport failed.
     #[error("peer transport failed")]
     Transport {

@@ -20,6 +20,9 @@ use crate::security::speaks_for;
 /// The version of the peer protocol. A node rejects any other version.
 pub const PROTOCOL: u32 = 1;
 
+/// The target of a request that only tests which cluster an address belongs to. No node has this ID.
+pub(crate) const NO_NODE: u64 = 0;
+
 const KEY_PROTOCOL: &str = "alluvium-protocol";
 const KEY_CLUSTER: &str = "alluvium-cluster";
 const KEY_FROM: &str = "alluvium-from";
@@ -180,7 +183,9 @@ impl Interceptor for Gate {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let log = |refusal: &str| self.log(refusal, remote_address(request.extensions()));
         let sender = self.check(&request).map_err(|refusal| {
-            log(&refusal);
+            if number(request.metadata(), KEY_TO) != Ok(NO_NODE) {
+                log(&refusal);
+            }
             Status::permission_denied(format!("peer request denied: {refusal}"))
         })?;
         self.check_run(&request, sender).map_err(|refusal| {
@@ -190,6 +195,13 @@ impl Interceptor for Gate {
         request.extensions_mut().insert(sender);
         Ok(request)
     }
+}
+
+/// Returns the cluster ID other than `own` that a rejection by a [`Gate`] names. The wording differs
+/// between releases, but all name both IDs if they differ, and none otherwise.
+pub(crate) fn other_cluster_in(rejection: &str, own: u128) -> Option<u128> {
+    let words = rejection.split(|it: char| !it.is_ascii_hexdigit()).filter(|it| it.len() == 32);
+    words.filter_map(|word| u128::from_str_radix(word, 16).ok()).find(|id| *id != own)
 }
 
 pub(crate) fn is_certified_as<T>(request: &Request<T>, claimed: Identity) -> bool {
@@ -250,6 +262,17 @@ mod tests {
             let refusal = refusal(|metadata| drop(metadata.remove(key)));
             assert!(refusal.contains(&format!("missing header {key}")), "{refusal}");
         }
+    }
+
+    #[test]
+    fn a_request_for_no_node_reveals_only_another_cluster() {
+        let found = |cluster| {
+            let request =
+                Stamp::new(Identity { cluster, node: 1 }, 0, NO_NODE).call(Request::new(()));
+            let refused = Gate::new(OWN, false).call(request.expect("stamps"));
+            other_cluster_in(refused.expect_err("no node has that ID").message(), cluster)
+        };
+        assert_eq!((found(OWN.cluster), found(8)), (None, Some(OWN.cluster)));
     }
 
     #[test]

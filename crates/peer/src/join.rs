@@ -1,7 +1,7 @@
 //! Joining a cluster: a new node contacts any member and is redirected to the leader.
 //!
 //! The node joins as a learner, under an ID that was never used before. With TLS, that must be the
-//! ID in its certificate.
+//! ID in its certificate. A node that has joined only checks that the addresses are of its cluster.
 
 use std::sync::Arc;
 
@@ -9,14 +9,17 @@ use alluvium_listen::remote_address;
 use alluvium_proto::peer::v1 as wire;
 use alluvium_proto::peer::v1::door_client::DoorClient;
 use alluvium_proto::peer::v1::door_server::Door;
+use alluvium_proto::peer::v1::peer_client::PeerClient;
 use alluvium_raft::{Error as RaftError, MembershipFault, RaftNode};
 use alluvium_types::codec::FORMAT_VERSION;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use tokio::net::TcpStream;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 
 use crate::error::with_causes;
-use crate::identity::{Identity, PROTOCOL, is_certified_as};
+use crate::identity::{Identity, NO_NODE, PROTOCOL, Stamp, is_certified_as, other_cluster_in};
 use crate::leader_client::{error_of, format_of};
 use crate::security::Security;
 use crate::service::refusal;
@@ -159,7 +162,7 @@ pub async fn join(
     while hops < HOPS_MAX {
         let failed = |reason: String| Error::Join { member: asked.clone(), reason };
         let refused = |reason: String| Error::NotLetIn { member: asked.clone(), reason };
-        let mut door = knock(&asked, security).map_err(failed)?;
+        let mut door = DoorClient::new(channel_to(&asked, security).map_err(failed)?);
         let answer = tokio::time::timeout(limits::FORWARD_MAX, door.join(request.clone())).await;
         let answer = answer.map_err(|_elapsed| failed("request timed out".to_owned()))?;
         let answer = answer.map_err(|status| match status.code() {
@@ -192,10 +195,47 @@ pub async fn join(
     Err(Error::Join { member: asked, reason: "too many leader redirects".to_owned() })
 }
 
-fn knock(
-    address: &str,
+/// Checks the join addresses of a node that already has an identity. An address that does not
+/// respond proves nothing, so that a member can start while the others are down.
+///
+/// # Errors
+/// [`Error::OtherCluster`] if another cluster responds at one address, and the node's own at none.
+pub async fn check_cluster(
+    members: &[String],
     security: &Security,
-) -> Result<DoorClient<tonic::transport::Channel>, String> {
+    own: Identity,
+) -> Result<(), Error> {
+    let mut replies = FuturesUnordered::new();
+    for member in members {
+        replies.push(async move { (member, cluster_at(member, security, own).await) });
+    }
+    let mut outcome = Ok(());
+    while let Some((member, cluster)) = replies.next().await {
+        match cluster {
+            Some(cluster) if cluster == own.cluster => return Ok(()),
+            Some(cluster) => {
+                let [found, own] = [cluster, own.cluster].map(|id| format!("{id:032x}"));
+                outcome = Err(Error::OtherCluster { member: member.clone(), found, own });
+            }
+            None => tracing::info!(member, "the join address does not respond"),
+        }
+    }
+    outcome
+}
+
+/// Returns the ID of the cluster at an address. The request is one that every release rejects
+/// before decoding it, so it changes nothing.
+async fn cluster_at(address: &str, security: &Security, own: Identity) -> Option<u128> {
+    let channel = channel_to(address, security).ok()?;
+    let mut client = PeerClient::with_interceptor(channel, Stamp::new(own, 0, NO_NODE));
+    let call = client.progress(wire::ProgressRequest::default());
+    let rejection = tokio::time::timeout(limits::IDENTIFY_MAX, call).await.ok()?.err()?;
+    (rejection.code() == Code::PermissionDenied)
+        .then(|| other_cluster_in(rejection.message(), own.cluster).unwrap_or(own.cluster))
+}
+
+/// Returns a channel to whichever member is at an address.
+fn channel_to(address: &str, security: &Security) -> Result<Channel, String> {
     let scheme = if security.is_mutual() { "https" } else { "http" };
     let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"));
     let mut endpoint = endpoint
@@ -205,5 +245,5 @@ fn knock(
         let illegal = |error| format!("invalid TLS configuration: {error}");
         endpoint = endpoint.tls_config(tls).map_err(illegal)?;
     }
-    Ok(DoorClient::new(endpoint.connect_lazy()))
+    Ok(endpoint.connect_lazy())
 }

@@ -44,7 +44,7 @@ pub use error::Error;
 pub use fetch::read_snapshot;
 pub use host::{FileParts, Host, NoHost, NotAdmitted};
 pub use identity::{Identity, PROTOCOL};
-pub use join::join;
+pub use join::{check_cluster, join};
 pub use leader_client::{Change, Greeting, PeerCalls};
 pub use member_report::MemberReport;
 pub use network::Peers;

@@ -35,6 +35,8 @@ pub const SMALL_APPEND_ENTRIES: usize = 256;
 pub const SMALL_APPEND_BYTES: usize = 256 * 1024;
 /// The timeout for a forwarded request.
 pub const FORWARD_MAX: Duration = Duration::from_secs(30);
+/// How long a restarting node waits to learn which cluster its join addresses belong to.
+pub const IDENTIFY_MAX: Duration = Duration::from_secs(3);
 /// The delay between join attempts.
 pub const JOIN_AGAIN: Duration = Duration::from_millis(200);
 /// The timeout for a leadership transfer.

@@ -26,6 +26,7 @@ JOINED_BYTE = slice(10, 11)
 UNINITIALIZED = {"run", "lock", "lost+found", f"{IDENTITY}.tmp"}
 # These configure the command line as a client.
 CLIENT_VARIABLES = {f"ALLUVIUM_{name}" for name in ("BRANCH", "CONNECT", "DATA_DIR", "TOKEN")}
+PEER_TLS = {"peer_ca", "peer_cert", "peer_key"}
 POLL_SECONDS = 0.005
 
 
@@ -52,6 +53,14 @@ def flags_of(options: Options) -> Iterator[str]:
             yield from (
                 f"{flag}={it}" for it in (value if isinstance(value, list | tuple) else [value])
             )
+
+
+def server_environment() -> dict[str, str]:
+    return {name: it for name, it in os.environ.items() if name not in CLIENT_VARIABLES}
+
+
+def error_in(output: str) -> str:
+    return f"\n{output.strip()}".rpartition("\nerror: ")[2]
 
 
 def try_lock(file: IO[Any], mode: int) -> bool:
@@ -86,7 +95,6 @@ class LocalNode:
             raise OperationalError(f"{self._directory} is neither a data directory nor empty")
         self._run.mkdir(mode=0o700, exist_ok=True)
         with self._exclusive():
-            # A server ignores `--join` for an existing directory.
             if self._join and self._has_joined() is False:
                 raise OperationalError(f"{self._directory} has its own lake; use a new directory")
             claim = os.open(self._run / "clients", os.O_RDWR | os.O_CREAT, 0o600)
@@ -97,6 +105,8 @@ class LocalNode:
             fcntl.flock(claim, fcntl.LOCK_SH)
             if not self._existing():
                 self._start(self._flags(), meanwhile)
+            elif self._join:
+                self._check_join()
 
     def next(self) -> Endpoint:
         with self._exclusive():
@@ -163,6 +173,19 @@ class LocalNode:
         identity = self._directory / IDENTITY
         return identity.read_bytes()[JOINED_BYTE] == b"\1" if identity.exists() else None
 
+    def _check_join(self) -> None:
+        """Fails if the running node belongs to another cluster than the one at `join`."""
+        options = {name.replace("-", "_"): value for name, value in self._options.items()}
+        tls = {name: value for name, value in options.items() if name in PEER_TLS}
+        flags = flags_of({**tls, "join": self._join, "peer": ANY_PORT, "data_dir": self._directory})
+        # The command compares the clusters before it fails on the directory's lock.
+        command = [find_binary(), "cluster", "join", "--output=table", *flags]
+        ended = subprocess.run(
+            command, env=server_environment(), capture_output=True, text=True, check=False
+        )
+        if (reason := error_in(ended.stderr)).startswith("cannot join "):
+            raise OperationalError(reason)
+
     def _flags(self) -> list[str]:
         options: dict[str, Any] = {"listen": ANY_PORT, "postgres": ANY_PORT, "log_level": "warn"}
         if self._join:
@@ -186,7 +209,7 @@ class LocalNode:
         with open(log, "wb") as errors:
             process = subprocess.Popen(
                 [*command, f"--data-dir={self._directory}"],
-                env={name: it for name, it in os.environ.items() if name not in CLIENT_VARIABLES},
+                env=server_environment(),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 stderr=errors,
@@ -208,8 +231,7 @@ class LocalNode:
         deadline = time.monotonic() + self._timeout
         while not (server := self._running()):
             if process.returncode is not None:
-                text = log.read_text(errors="replace").strip()
-                reason = f"\n{text}".rpartition("\nerror: ")[2] or f"status {process.returncode}"
+                reason = error_in(log.read_text(errors="replace")) or f"status {process.returncode}"
                 raise OperationalError(f"the node did not start: {reason}")
             # Recovery takes as long as it needs. Only the wait for a cluster is limited.
             is_joining = self._join and not (self._directory / IDENTITY).exists()

@@ -10,7 +10,7 @@ use alluvium_stdx::Prng;
 
 use crate::config::{Config, PeerConfig};
 use crate::error::Error;
-use crate::store::data_dir::{Claim, NewIdentity, NodeIdentity};
+use crate::store::data_dir::{Claim, NewIdentity, NodeIdentity, read_identity};
 
 /// The id of the node that founds a cluster, when nobody says.
 const FIRST_NODE: u64 = 1;
@@ -51,6 +51,17 @@ fn run_of_process() -> u64 {
 
 pub(crate) fn peer_identity(own: NodeIdentity) -> PeerIdentity {
     PeerIdentity { cluster: own.cluster_id, node: own.node_id }
+}
+
+/// Refuses a directory of another cluster than that at its join addresses. This needs neither the
+/// lock nor the port, so a caller learns it also about a directory whose node is running.
+pub(crate) async fn check_join_addresses(config: &Config) -> Result<(), Error> {
+    let Some(peer) = config.peer.as_ref().filter(|peer| !peer.join.is_empty()) else {
+        return Ok(());
+    };
+    // An unreadable identity is reported when the directory is opened.
+    let Ok(Some(known)) = read_identity(&config.data_dir) else { return Ok(()) };
+    Ok(alluvium_peer::check_cluster(&peer.join, &peer.security, peer_identity(known)).await?)
 }
 
 /// Finds out who a node is: by its directory, by its certificate, or by asking to join.

@@ -19,7 +19,7 @@ use tokio::sync::{Notify, mpsc};
 use super::Parts;
 use crate::authentication::authenticator::Authenticator;
 use crate::buckets::request_log::RequestLog;
-use crate::cluster::peer_port::{Port, identify, peer_identity};
+use crate::cluster::peer_port::{Port, check_join_addresses, identify, peer_identity};
 use crate::config::{Config, DeltaLake};
 use crate::context::Context;
 use crate::erasure::job::EraseJob;
@@ -75,6 +75,7 @@ impl Node {
 
     async fn assemble(config: Config) -> Result<Self, Error> {
         check_segment_bytes(&config)?;
+        Box::pin(check_join_addresses(&config)).await?;
         let mut port = config.peer.as_ref().map(Port::bind).transpose()?;
         let (dir, quarantine) = Box::pin(open_directory(&config, port.as_ref())).await?;
         let log = Box::pin(open_log(&config, &dir, port.as_mut())).await?;

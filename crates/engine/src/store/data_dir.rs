@@ -403,7 +403,7 @@ fn refuse_foreign(root: &Path, identity: NodeIdentity, expected: u64) -> Result<
     }
 }
 
-fn read_identity(root: &Path) -> Result<Option<NodeIdentity>, Error> {
+pub(crate) fn read_identity(root: &Path) -> Result<Option<NodeIdentity>, Error> {
     let path = root.join(IDENTITY_FILE);
     let bytes = match durable::read_bounded(&path, 4096) {
         Ok(bytes) => bytes,
