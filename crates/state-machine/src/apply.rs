@@ -18,6 +18,7 @@ mod connector;
 mod constraints;
 mod define;
 mod definition_change;
+mod dependencies;
 mod draft;
 mod drop_dataset;
 mod erasure;

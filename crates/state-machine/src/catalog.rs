@@ -27,6 +27,7 @@ mod constraints;
 mod current;
 mod definition_history;
 mod definitions;
+mod dependencies;
 mod erasure;
 mod erasure_scope;
 mod file_list;
@@ -63,10 +64,12 @@ pub use definitions::{
     declared_types, defaults, dependents, dialect, enforces_keys, has_namespace, namespaces,
     properties, query_view, query_views, view_changed_at, view_names,
 };
+pub(crate) use dependencies::dependent_uses;
+pub use dependencies::{ColumnUses, Reliance, TableColumns, columns_at, is_in_profile, view_uses};
 pub(crate) use erasure::root_of;
 pub use erasure::{
     awaits_erasure, backup_locations, erased_files, erasure, erasure_hashes, erasure_keys,
-    erasure_queue, erasures, families, rewritten_at, unpruned,
+    erasure_queue, erasures, families, rewritten_at, unpruned, unreached,
 };
 pub use erasure_scope::{ErasureScope, erasure_roots};
 pub use file_list::{FileList, file_list};

@@ -136,6 +136,7 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::QueryView => is_record::<crate::record::QueryViewRecord>(table, value),
         Table::Properties => is_record::<crate::record::PropertiesRecord>(table, value),
         Table::FormerDefinition => is_record::<crate::catalog::FormerDefinition>(table, value),
+        Table::Dependency => is_record::<Vec<crate::record::Dependency>>(table, value),
         Table::Layout => is_record::<crate::record::Layout>(table, value),
         Table::Constraints => is_record::<Vec<alluvium_types::Constraint>>(table, value),
         Table::Sequence => is_record::<crate::record::SequenceRecord>(table, value),

@@ -11,6 +11,7 @@ use alluvium_types::{
 mod clones;
 mod clustering;
 mod definitions;
+mod dependencies;
 mod erasure;
 mod files;
 mod follow;
@@ -22,6 +23,7 @@ pub use clones::{BaseRecord, BranchNamespace, BranchRecord, CloneRecord, TrashRe
 pub use clustering::{Layout, Slice};
 pub(crate) use definitions::PropertiesRecord;
 pub use definitions::{Properties, QueryViewRecord, SequenceRecord};
+pub use dependencies::{BoundForeignKey, Dependency};
 pub use erasure::{ErasedFile, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage};
 pub use files::{FileContent, FileRecord, FileState, SweepRecord};
 pub use follow::{FollowPhase, FollowRecord, SchemaConnectorRecord};

@@ -1,8 +1,10 @@
 //! The keyspace of the metadata: which tables there are.
 
 mod key;
+mod row_values;
 
 pub use key::Key;
+pub use row_values::RowValues;
 
 /// A table of the metadata. The byte is part of the stored key and never changes its meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -162,11 +164,14 @@ pub enum Table {
     /// The schema version and the [`crate::record::Properties`] that an entry has replaced, by
     /// dataset and index. Latest only.
     FormerDefinition = 75,
+    /// All [`crate::record::Dependency`]s of a dropped table, by dataset; absent without any. Latest
+    /// only.
+    Dependency = 76,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 75] = [
+    pub const ALL: [Self; 76] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -242,6 +247,7 @@ impl Table {
         Self::TrashNamespace,
         Self::RetiredSequence,
         Self::FormerDefinition,
+        Self::Dependency,
     ];
 
     /// Returns the byte that stands for the table in stored keys.

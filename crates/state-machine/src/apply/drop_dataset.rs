@@ -15,6 +15,7 @@ use super::{access, indexes, upload, views};
 
 pub(super) fn apply(draft: &mut Draft<'_>, command: &Drop) -> Result<Outcome, Stop> {
     let record = droppable(draft, command.dataset)?;
+    super::dependencies::detach(draft, &record)?;
     release(draft, &record)?;
     end(draft, &record)?;
     Ok(Outcome::Dropped)
@@ -71,7 +72,7 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
             draft.delete(table, key);
         }
     }
-    for table in [Table::Personal, Table::Rewritten, Table::InheritedIndex] {
+    for table in [Table::Personal, Table::Rewritten, Table::InheritedIndex, Table::Dependency] {
         if draft.view().get(table, &prefix)?.is_some() {
             draft.delete(table, prefix.clone());
         }

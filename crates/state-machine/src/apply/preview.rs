@@ -110,6 +110,7 @@ fn apply_step(draft: &mut Draft<'_>, branch: Option<&str>, step: &Step) -> Resul
         }
         Step::Drop(Drop { dataset }) | Step::Catalog(CatalogChange::Trash { dataset, .. }) => {
             let table = drop_dataset::droppable(draft, *dataset)?;
+            super::dependencies::detach(draft, &table)?;
             draft.put_dataset(branch, &DatasetRecord { dropped: true, ..table })?;
             super::sequences::settle(draft, *dataset)
         }

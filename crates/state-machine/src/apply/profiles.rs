@@ -1,4 +1,5 @@
-//! Search profiles. Invariant: at most one is active, and its definition does not change meanwhile.
+//! Search profiles. Invariant: at most one is active, and meanwhile its definition changes
+//! only with the names of its tables.
 
 use alluvium_types::limits::PROFILES_MAX;
 use alluvium_types::{Outcome, ProfileChange, ProfileFault, ProfileOptions, Rejection};
@@ -14,6 +15,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &ProfileChange) -> Result<Out
     let refused = |reason| Stop::from(Rejection::Profile { name: name.to_owned(), reason });
     let options =
         if let PutWith { options, .. } = change { options } else { &ProfileOptions::default() };
+    if matches!(change, Put { .. } | PutWith { .. } | ProfileChange::Drop { .. }) {
+        super::dependencies::forget_profile(draft, name)?;
+    }
     match (change, all.iter().find(|record| record.name == name)) {
         (Put { profile, .. } | PutWith { profile, .. }, Some(known))
             if known.profile == *profile

@@ -97,7 +97,7 @@ pub(super) fn check_columns(
             return views::needed(format!("column {column:?}"), vec![view]);
         }
     }
-    Ok(())
+    super::dependencies::check_types(draft, name, (before, after))
 }
 
 /// Refuses sources through which a view would read itself, or too many other views.

@@ -4,7 +4,7 @@ use alluvium_types::{DatasetKey, DatasetName, ForeignKey, Object, Rejection};
 
 use super::branches::InViews;
 use super::draft::{Draft, Stop};
-use super::{access, clone, properties, views};
+use super::{access, clone, dependencies, properties, views};
 use crate::record::{DatasetRecord, NameRecord, Properties, QueryViewRecord, ViewRecord};
 use crate::{Key, Table, catalog};
 
@@ -24,6 +24,9 @@ pub(super) fn table(
     }
     let renamed = |key: &ForeignKey| Some(ForeignKey { table: to.clone(), ..key.clone() });
     super::constraints::redirect(draft, &record, renamed)?;
+    if branch.is_none() {
+        dependencies::rename_in_profiles(draft, &record.name, Some(to))?;
+    }
     let (table, key) = catalog::name_key(branch.as_deref(), &record.name);
     draft.put(table, key, &NameRecord { dataset, live: false })?;
     draft.put_dataset(branch.as_deref(), &DatasetRecord { name: to.clone(), ..record })?;
@@ -53,6 +56,7 @@ pub(super) fn view(
     access::restore(draft, &new, &holders)?;
     properties::put(draft, &old, &Properties::default())?;
     properties::put(draft, &new, &kept)?;
+    dependencies::rename_in_profiles(draft, name, Some(to))?;
     redirect_views(draft, name, to)
 }
 

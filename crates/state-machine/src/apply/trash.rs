@@ -4,7 +4,9 @@ use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{CatalogFault, DatasetKey, Drop, LogIndex, Object, Outcome, Rejection};
 
 use super::draft::{Draft, Stop};
-use super::{access, attest, clone, drop_dataset, history, indexes, maintenance, seal};
+use super::{
+    access, attest, clone, dependencies, drop_dataset, history, indexes, maintenance, seal,
+};
 use crate::record::{DatasetCounters, DatasetRecord, KeepRecord, TrashRecord};
 use crate::{Key, Table, catalog};
 
@@ -43,6 +45,8 @@ pub(super) fn trash(
         draft.put(Table::TrashNamespace, key.clone(), &id)?;
     }
     draft.put(Table::Trash, key, &record)?;
+    let detached = dependencies::detach(draft, &table)?;
+    dependencies::keep(draft, dataset, detached)?;
     drop_dataset::end(draft, &table)?;
     Ok(Outcome::Dropped)
 }
@@ -69,6 +73,7 @@ pub(super) fn undrop(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outco
     super::sequences::settle(draft, dataset)?;
     indexes::restore(draft, dataset, trashed.indexes)?;
     access::restore(draft, &Object::Dataset(dataset), &trashed.grants)?;
+    dependencies::attach(draft, &table, trashed.dropped_at)?;
     Ok(Outcome::Registered { dataset, schema_version: table.schema_version, existing: false })
 }
 

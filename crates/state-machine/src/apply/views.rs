@@ -86,6 +86,7 @@ pub(super) fn end(draft: &mut Draft<'_>, command: &DropView) -> Result<Outcome, 
     draft.delete(if is_simple { Table::View } else { Table::QueryView }, Key::name(name));
     properties::put(draft, &Object::View(name.clone()), &Properties::default())?;
     access::forget(draft, &Object::View(name.clone()))?;
+    super::dependencies::rename_in_profiles(draft, name, None)?;
     Ok(Outcome::ViewDropped)
 }
 
