@@ -45,7 +45,7 @@ pub use planted::is_lost_on_install;
 pub use references::references;
 pub use snapshot::{RowSink, SNAPSHOT_VERSION, SnapshotMeta, SnapshotReader, SnapshotWriter};
 pub use store::{CommitBatch, MetaStore, Resolved, VersionKey, VersionWrite, resolve};
-pub use table::{Key, Table};
+pub use table::{Key, RowValues, Table};
 pub use view::{
     Applied, Effect, FileHint, Mutation, Operation, ScanRange, Version, View, ViewError,
     decode_record, record_at, unreachable_versions,

@@ -3,7 +3,7 @@
 
 use bincode::{Decode, Encode};
 
-use crate::codec::{CLONE_FORMAT, IDENTITY_FORMAT};
+use crate::codec::{CLONE_FORMAT, DEPENDENCY_FORMAT, IDENTITY_FORMAT};
 use crate::{DatasetKey, FileId, LogIndex, NodeId};
 
 /// One step of an erasure. An erasure is named by the index of the entry that begins it.
@@ -69,6 +69,13 @@ pub enum ErasureChange {
         /// The key of the hashes that stand for the keys afterwards.
         salt: [u8; 32],
     },
+    /// Records places that may still have erased rows, for the receipt.
+    NoteUnreached {
+        /// The erasure.
+        erasure: LogIndex,
+        /// Their descriptions.
+        places: Vec<String>,
+    },
 }
 
 impl ErasureChange {
@@ -82,6 +89,7 @@ impl ErasureChange {
             | Self::Check { .. }
             | Self::NoteBackups { .. } => CLONE_FORMAT,
             Self::BeginAcrossRenames { .. } => IDENTITY_FORMAT,
+            Self::NoteUnreached { .. } => DEPENDENCY_FORMAT,
         }
     }
 
@@ -101,7 +109,8 @@ impl ErasureChange {
             Self::Confirm { .. }
             | Self::Advance { .. }
             | Self::Check { .. }
-            | Self::NoteBackups { .. } => None,
+            | Self::NoteBackups { .. }
+            | Self::NoteUnreached { .. } => None,
         }
     }
 }

@@ -396,6 +396,9 @@ fn erasure_change(change: &ErasureChange) -> String {
         }
         ErasureChange::Advance { erasure, .. } => format!("erasure {erasure}: next step"),
         ErasureChange::Check { erasure } => format!("erasure {erasure}: check"),
+        ErasureChange::NoteUnreached { erasure, places } => {
+            format!("erasure {erasure}: not reached: {}", places.join("; "))
+        }
         ErasureChange::NoteBackups { location } => format!("backups go to {location}"),
     }
 }

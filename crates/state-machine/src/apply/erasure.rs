@@ -46,6 +46,13 @@ pub(super) fn apply(
             let record = found(draft, *erasure, |it| it.completion.is_some())?;
             enter(draft, *erasure, record, ErasureStage::Checking)?;
         }
+        ErasureChange::NoteUnreached { erasure, places } => {
+            found(draft, *erasure, |_| true)?;
+            let mut all = catalog::unreached(draft.view(), *erasure)?;
+            all.extend(places.iter().cloned());
+            let key = Key::erasure_part(*erasure, ErasurePart::Unreached);
+            draft.put(Table::ErasurePart, key, &all)?;
+        }
         ErasureChange::NoteBackups { location } => {
             let (key, index) = (Key(location.clone().into_bytes()), draft.index);
             if draft.view().get(Table::BackupLocation, &key)?.is_none() {

@@ -80,6 +80,15 @@ pub fn erased_files(view: &dyn View, id: LogIndex) -> Result<Vec<ErasedFile>, Vi
     stored.iter().map(|(_, value)| decode_record(table, value)).collect()
 }
 
+/// Returns the places that the members could not reach during an erasure or its checks.
+///
+/// # Errors
+/// A local fault.
+pub fn unreached(view: &dyn View, id: LogIndex) -> Result<BTreeSet<String>, ViewError> {
+    let key = Key::erasure_part(id, ErasurePart::Unreached);
+    Ok(record_at(view, Table::ErasurePart, &key, LogIndex::MAX)?.unwrap_or_default())
+}
+
 /// Returns the first ancestor of a table that is not a clone.
 pub(crate) fn root_of(view: &dyn View, table: DatasetKey) -> Result<DatasetKey, ViewError> {
     Ok(clone_of(view, table)?.map_or(table, |clone| clone.root))

@@ -73,6 +73,8 @@ pub enum ErasurePart {
     Hashes = 1,
     /// An [`ErasedFile`] for each object.
     Files = 2,
+    /// The descriptions of the places that it could not reach.
+    Unreached = 6,
 }
 
 /// An object that has erased rows.
