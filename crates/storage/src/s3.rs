@@ -4,14 +4,17 @@
 //! (`If-None-Match: *`), also in a multipart upload, so two writers cannot both succeed.
 
 mod delete;
+mod hidden;
 mod multipart;
 mod prefix;
 mod settings;
+mod signed;
 mod status;
 mod store;
 
 use std::sync::Arc;
 
+use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::path::Path;
 use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use url::Url;
@@ -20,10 +23,13 @@ use self::delete::SingleDelete;
 use self::multipart::ConditionalConnector;
 use self::prefix::PrefixResolver;
 use self::settings::Settings;
+use self::signed::SignedClient;
 use self::store::S3Store;
 use crate::error::{Error, Result};
 use crate::key_file::KeyFile;
 use crate::limits::{S3_BACKOFF_FIRST, S3_BACKOFF_MAX, S3_RETRIES_MAX, S3_RETRY_TIMEOUT};
+
+pub use self::hidden::{HiddenKind, HiddenObject, HiddenObjects};
 
 /// Opens the store at `s3://BUCKET[/PREFIX]`. No request is sent until the store is used.
 ///
@@ -50,25 +56,8 @@ pub fn open_with_keys(
     variables: impl IntoIterator<Item = (String, String)>,
     key_file: Option<&std::path::Path>,
 ) -> Result<Arc<dyn ObjectStore>> {
-    let Address { bucket, literal, encoded } = Address::parse(url)?;
-    let refused = |reason| Error::Url { url: url.to_owned(), reason };
-    let settings = Settings::read(variables, &bucket, key_file.is_some()).map_err(refused)?;
-    let backoff = BackoffConfig {
-        init_backoff: S3_BACKOFF_FIRST,
-        max_backoff: S3_BACKOFF_MAX,
-        ..BackoffConfig::default()
-    };
-    let retry =
-        RetryConfig { backoff, max_retries: S3_RETRIES_MAX, retry_timeout: S3_RETRY_TIMEOUT };
-    let mut builder = settings
-        .builder()
-        .with_bucket_name(bucket)
-        .with_retry(retry)
-        .with_http_connector(ConditionalConnector);
-    if let Some(path) = key_file {
-        builder = builder.with_credentials(Arc::new(KeyFile::new(path)));
-    }
-    let client = builder.clone().build().map_err(|error| refused(settings.explain(&error)))?;
+    let Client { address, settings, builder, client } = Client::new(url, variables, key_file)?;
+    let Address { literal, encoded, .. } = address;
     let single_delete = SingleDelete::new(&settings, &client).map(Arc::new);
     let at = |prefix| {
         Arc::new(S3Store::new((client.clone(), builder.clone()), prefix, single_delete.clone()))
@@ -91,6 +80,62 @@ pub fn should_retry(error: &Error, has_responded: bool) -> bool {
         },
         Error::Silent { .. } | Error::Length { .. } => has_responded,
         _ => false,
+    }
+}
+
+/// As [`open_with_keys`], for what the bucket `name` keeps beside its current objects.
+///
+/// # Errors
+/// As [`open`].
+pub fn open_hidden(
+    (name, url): (&str, &str),
+    variables: impl IntoIterator<Item = (String, String)>,
+    key_file: Option<&std::path::Path>,
+) -> Result<HiddenObjects> {
+    let Client { address, settings, client, .. } = Client::new(url, variables, key_file)?;
+    let of_amazon = || format!("https://s3.{}.amazonaws.com/{}", settings.region(), address.bucket);
+    let bucket_url = settings.bucket_url.clone().unwrap_or_else(of_amazon);
+    let mut prefixes = vec![address.literal, address.encoded];
+    prefixes.dedup();
+    let client = SignedClient::new(bucket_url, &settings, &client);
+    Ok(HiddenObjects { name: name.to_owned(), client, prefixes })
+}
+
+/// The client of `object_store`, and what it was built from.
+struct Client {
+    address: Address,
+    settings: Settings,
+    builder: AmazonS3Builder,
+    client: AmazonS3,
+}
+
+impl Client {
+    fn new(
+        url: &str,
+        variables: impl IntoIterator<Item = (String, String)>,
+        key_file: Option<&std::path::Path>,
+    ) -> Result<Self> {
+        let address = Address::parse(url)?;
+        let refused = |reason| Error::Url { url: url.to_owned(), reason };
+        let settings =
+            Settings::read(variables, &address.bucket, key_file.is_some()).map_err(refused)?;
+        let backoff = BackoffConfig {
+            init_backoff: S3_BACKOFF_FIRST,
+            max_backoff: S3_BACKOFF_MAX,
+            ..BackoffConfig::default()
+        };
+        let retry =
+            RetryConfig { backoff, max_retries: S3_RETRIES_MAX, retry_timeout: S3_RETRY_TIMEOUT };
+        let mut builder = settings
+            .builder()
+            .with_bucket_name(&address.bucket)
+            .with_retry(retry)
+            .with_http_connector(ConditionalConnector);
+        if let Some(path) = key_file {
+            builder = builder.with_credentials(Arc::new(KeyFile::new(path)));
+        }
+        let client = builder.clone().build().map_err(|error| refused(settings.explain(&error)))?;
+        Ok(Self { address, settings, builder, client })
     }
 }
 
