@@ -4,10 +4,12 @@ use std::iter::once;
 use std::sync::Arc;
 
 use alluvium_engine::{FileBatches, LocalFile};
-use alluvium_ingest::{DataFile, Error, Input, Options, find_files, infer_table, open_with};
+use alluvium_ingest::{DataFile, Error, Input, Options, infer_table, open_with, select_files};
 use alluvium_server::failures::chain;
 use alluvium_types::Schema;
 use arrow::datatypes::SchemaRef;
+
+use crate::terminal::note;
 
 #[derive(Debug)]
 struct Files {
@@ -16,7 +18,11 @@ struct Files {
 }
 
 pub(crate) fn open(path: &str) -> Result<Arc<dyn LocalFile>, String> {
-    let files = find_files(&[path.into()]).map_err(|error| chain(&error))?;
+    let found = select_files(&[path.into()], None).map_err(|error| chain(&error))?;
+    if let Some(warning) = found.warning() {
+        note(&warning);
+    }
+    let files = found.files;
     // Inference and the query each read it.
     let can_reopen =
         |it: &DataFile| matches!(&it.source.input, Input::Path(path) if path.is_file());

@@ -10,6 +10,9 @@ use parquet::errors::ParquetError;
 
 use crate::{Format, Source};
 
+/// The most files that a message names.
+const NAMES_SHOWN_MAX: usize = 20;
+
 /// A place in a file, counted from one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Location {
@@ -225,6 +228,12 @@ pub enum Error {
     /// A folder whose files are not all current.
     #[error("{name} is a Delta Lake table, whose files may hold deleted rows")]
     DeltaTable { name: String },
+    /// The same, of another table format.
+    #[error("{name} is an Apache {format} table, whose files may hold deleted or replaced rows")]
+    TableFolder { name: String, format: &'static str },
+    /// Files of a folder that may have rows, where leaving them out is not acceptable.
+    #[error("cannot tell whether these files are data: {}", first_of(.names))]
+    Unrecognized { names: Vec<String> },
     /// A folder name that is not a value of its column.
     #[error("the partition {column:?} in the path {name} is not a valid {expected}")]
     Partition { name: String, column: String, expected: DataType },
@@ -302,6 +311,13 @@ impl Error {
             Self::LateKey { .. } => "save the input as a file, or give the key in its first row",
             Self::Compressed { .. } => "decompress the file first",
             Self::DeltaTable { .. } => "export its current rows with a Delta Lake reader first",
+            Self::TableFolder { format, .. } => {
+                return Some(format!("export its current rows with a reader for {format} first"));
+            }
+            Self::Unrecognized { .. } => {
+                "name the data files with a pattern such as 'FOLDER/**/part-*'; \
+                 --format loads text files without an extension"
+            }
             Self::TypeConflict { .. } => "choose its type with --column NAME:TYPE",
             Self::InFile { source, .. } => return source.hint(),
             Self::Unknown { known, .. } | Self::UnknownAt { known, .. } => {
@@ -398,9 +414,21 @@ impl Error {
             | Self::Compressed { .. }
             | Self::NoFiles { .. }
             | Self::DeltaTable { .. }
+            | Self::TableFolder { .. }
+            | Self::Unrecognized { .. }
             | Self::Footer { .. }
             | Self::Damaged { .. } => (None, None),
         }
+    }
+}
+
+/// Lists the first names, and counts the others.
+pub(crate) fn first_of(names: &[String]) -> String {
+    match names.split_at_checked(NAMES_SHOWN_MAX) {
+        Some((first, [_, ..])) => {
+            format!("{} and {} more", first.join(", "), names.len() - first.len())
+        }
+        Some(_) | None => names.join(", "),
     }
 }
 

@@ -1,16 +1,17 @@
 //! Expands paths, glob patterns and folders into files, with their Hive partition values.
 
-use std::collections::BTreeSet;
-use std::io;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use crate::source::{by_extension, extension_of};
-use crate::{Error, Source};
+use crate::error::first_of;
+use crate::file_kind::{FileKind, is_hidden, is_ignored_file, is_named_as_data};
+use crate::table_formats::{TableFormat, refuse_hudi, refuse_metadata, refuse_partition, resolved};
+use crate::{Error, Format, Input, Source};
 
 /// What Hive writes for a NULL partition value.
 const HIVE_NULL: &str = "__HIVE_DEFAULT_PARTITION__";
-/// The extensions of files whose content tells their format.
-const BY_CONTENT: [&str; 8] = ["json", "jsonl", "ndjson", "xlsx", "xlsm", "xlsb", "xls", "ods"];
 /// The deepest folder that is searched, which also ends a cycle of links.
 const DEPTH_MAX: usize = 32;
 
@@ -47,70 +48,180 @@ impl From<Source> for DataFile {
     }
 }
 
+/// The files of a load, and those of its folders that it leaves out although they may have rows.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Selection {
+    /// The files to load.
+    pub files: Vec<DataFile>,
+    /// The names of the files of [`FileKind::Unknown`].
+    pub skipped: Vec<String>,
+}
+
+impl Selection {
+    /// Returns the message for the user, if files were skipped.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        let names = first_of(&self.skipped);
+        (!names.is_empty())
+            .then(|| format!("skipped files that are not recognized as data: {names}"))
+    }
+
+    /// Fails for a `path` that has no file to load.
+    ///
+    /// # Errors
+    /// `NoFiles`, or `Unrecognized` if some were skipped.
+    pub fn require_files(self, path: String) -> Result<Self, Error> {
+        match (self.files.is_empty(), self.skipped.is_empty()) {
+            (false, _) => Ok(self),
+            (true, true) => Err(Error::NoFiles { name: path }),
+            (true, false) => Err(Error::Unrecognized { names: self.skipped }),
+        }
+    }
+}
+
+/// An object that a key, folder or pattern stands for.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct ListedObject<'a> {
+    /// Its key.
+    pub key: &'a str,
+    /// Its file, whose source the caller replaces with a copy.
+    pub file: DataFile,
+    /// Whether its name is enough to load it. Otherwise [`FileKind::of`] decides.
+    pub is_data: bool,
+}
+
 /// Returns the files that the paths stand for, each once. Those of a folder or pattern are sorted.
 ///
-/// In a folder, names that start with `.` or `_` are ignored, and so are files without the
-/// extension of a known format.
+/// In a folder, names that start with `.` or `_` are not loaded, and [`FileKind::of`] decides about
+/// files without the extension of a known format. `format` is the one that the user specified.
 ///
 /// # Errors
-/// If a path has no file, or a folder cannot be read or is a Delta Lake table.
-pub fn find_files(paths: &[PathBuf]) -> Result<Vec<DataFile>, Error> {
-    let (mut files, mut seen) = (Vec::new(), BTreeSet::new());
+/// If a path has no file, or a folder cannot be read or belongs to a table format.
+pub fn select_files(paths: &[PathBuf], format: Option<Format>) -> Result<Selection, Error> {
+    let (mut all, mut seen, mut skipped) = (Selection::default(), BTreeSet::new(), BTreeMap::new());
     for path in paths {
-        let mut found = Vec::new();
-        for root in matches_of(path)? {
-            let mut below = Vec::new();
-            match root.is_dir() {
-                true => walk(&root, 0, &mut below)?,
-                false => below.push(root.clone()),
-            }
-            found.extend(below.into_iter().map(|file| (root.components().count(), file)));
+        let found = select_at(path, format)?.require_files(path.display().to_string())?;
+        all.files.extend(found.files.into_iter().filter(|file| match &file.source.input {
+            Input::Path(path) => seen.insert(resolved(path)),
+            Input::Stdin | Input::Received(_) => seen.insert(path.clone()),
+        }));
+        skipped.extend(found.skipped.into_iter().map(|name| (resolved(Path::new(&name)), name)));
+    }
+    // Another path may have named it.
+    skipped.retain(|path, _| !seen.contains(path));
+    all.skipped = skipped.into_values().collect();
+    Ok(all)
+}
+
+/// As [`select_files`], without the names of the skipped files.
+///
+/// # Errors
+/// As [`select_files`].
+pub fn find_files(paths: &[PathBuf]) -> Result<Vec<DataFile>, Error> {
+    Ok(select_files(paths, None)?.files)
+}
+
+fn select_at(path: &Path, format: Option<Format>) -> Result<Selection, Error> {
+    let mut found = Selection::default();
+    for root in matches_of(path)? {
+        let (is_folder, mut below) = (root.is_dir(), Vec::new());
+        if is_folder || root != path {
+            refuse_hudi(&root)?;
         }
-        if found.is_empty() {
-            return Err(Error::NoFiles { name: path.display().to_string() });
+        if is_folder {
+            refuse_partition(&root)?;
+            walk(&root, 0, &mut below)?;
+        } else {
+            below.push(root.clone());
         }
-        for (root_depth, file) in found {
-            if seen.insert(file.canonicalize().unwrap_or_else(|_| file.clone())) {
-                let partitions = partitions_of(&file, root_depth);
-                files.push(DataFile { source: Source::at(file), origin: None, partitions });
+        for file in below {
+            let is_named = !is_folder && (root == path || !is_hidden(&file));
+            let is_data = is_named || is_named_as_data(&file);
+            match if is_data { FileKind::Data } else { kind_by_content(&file, format) } {
+                FileKind::Data => {
+                    let partitions = partitions_of(&file, root.components().count());
+                    found.files.push(DataFile {
+                        source: Source::at(file),
+                        origin: None,
+                        partitions,
+                    });
+                }
+                FileKind::Unknown => found.skipped.push(file.display().to_string()),
+                FileKind::Other => {}
             }
         }
     }
-    Ok(files)
+    Ok(found)
 }
 
-/// As [`find_files`], for a key, folder or pattern among the `keys` of the object store at `url`.
-/// Returns each key with its file, whose source the caller replaces with a copy.
+fn kind_by_content(path: &Path, format: Option<Format>) -> FileKind {
+    let mut start = Vec::new();
+    // Opening a pipe would wait for its writer.
+    let is_read = path.is_file()
+        && File::open(path)
+            .and_then(|file| file.take(FileKind::START_BYTES).read_to_end(&mut start))
+            .is_ok();
+    if is_read { FileKind::of(path, &start, format) } else { FileKind::Unknown }
+}
+
+/// As [`select_files`], for a key, folder or pattern among the `keys` of the object store at `url`.
 ///
 /// # Errors
-/// If there is no such file, or a folder is a Delta Lake table.
-pub fn find_objects<'a>(
+/// If a folder belongs to a table format.
+pub fn list_objects<'a>(
     url: &str,
     wanted: &str,
     keys: impl IntoIterator<Item = &'a str>,
-) -> Result<Vec<(&'a str, DataFile)>, Error> {
-    let (pattern, mut files) = (glob::Pattern::new(wanted).ok(), Vec::new());
+) -> Result<Vec<ListedObject<'a>>, Error> {
+    let (pattern, mut objects) = (glob::Pattern::new(wanted).ok(), Vec::new());
     let options =
         glob::MatchOptions { require_literal_separator: true, ..glob::MatchOptions::new() };
     let is_match =
         |path: &Path| pattern.as_ref().is_some_and(|it| it.matches_path_with(path, options));
     let is_named = |path: &&Path| Path::new(wanted).starts_with(path);
+    let refusal =
+        |format: TableFormat, table: &Path| format.refusal(format!("{url}/{}", table.display()));
+    let mut hudi_tables = BTreeSet::new();
     for key in keys {
         let path = Path::new(key);
+        let unnamed = || path.ancestors().take_while(|it| !is_named(it));
+        let table = unnamed().find_map(TableFormat::of_metadata);
+        hudi_tables.extend(table.filter(|it| it.0 == TableFormat::Hudi).map(|it| it.1));
         let roots = path.ancestors().filter(|it| *it == Path::new(wanted) || is_match(it));
         let Some(root) = roots.last() else { continue };
-        let mut unnamed = path.ancestors().take_while(|it| !is_named(it));
-        if let Some(table) =
-            unnamed.clone().find(|it| it.ends_with("_delta_log")).and_then(Path::parent)
-        {
-            return Err(Error::DeltaTable { name: format!("{url}/{}", table.display()) });
+        if let Some((format, table)) = table {
+            return Err(refusal(format, table));
         }
-        if !unnamed.any(is_hidden) && (root == path || is_data(path)) {
+        let is_explicit = is_named(&path);
+        if is_explicit || !(is_ignored_file(path) || unnamed().skip(1).any(is_hidden)) {
             let (origin, partitions) =
                 (Some(format!("{url}/{key}")), partitions_of(path, root.components().count()));
-            files.push((key, DataFile { source: Source::at(path), origin, partitions }));
+            let is_data =
+                is_explicit || is_named_as_data(path) || (root == path && !is_hidden(path));
+            let file = DataFile { source: Source::at(path), origin, partitions };
+            objects.push(ListedObject { key, file, is_data });
         }
     }
+    let mut folders = objects.iter().flat_map(|it| Path::new(it.key).ancestors());
+    match folders.find(|folder| hudi_tables.contains(folder)) {
+        Some(table) => Err(refusal(TableFormat::Hudi, table)),
+        None => Ok(objects),
+    }
+}
+
+/// Returns those of [`list_objects`] whose names are enough to load them, each with its key.
+///
+/// # Errors
+/// If there is no such file, or a folder belongs to a table format.
+pub fn find_objects<'a>(
+    url: &str,
+    wanted: &str,
+    keys: impl IntoIterator<Item = &'a str>,
+) -> Result<Vec<(&'a str, DataFile)>, Error> {
+    let objects = list_objects(url, wanted, keys)?.into_iter().filter(|it| it.is_data);
+    let files: Vec<_> = objects.map(|it| (it.key, it.file)).collect();
     match files.is_empty() {
         true => Err(Error::NoFiles { name: format!("{url}/{wanted}") }),
         false => Ok(files),
@@ -129,14 +240,10 @@ fn matches_of(path: &Path) -> Result<Vec<PathBuf>, Error> {
         Error::Open { name, source: error.into() }
     };
     let matches = matches.collect::<Result<Vec<_>, _>>().map_err(failed)?;
-    Ok(matches.into_iter().filter(|found| !is_hidden(found)).collect())
+    Ok(matches.into_iter().filter(|found| !is_ignored(found)).collect())
 }
 
 fn walk(folder: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), Error> {
-    // Its folder also has the files of deleted and replaced rows.
-    if folder.join("_delta_log").is_dir() {
-        return Err(Error::DeltaTable { name: folder.display().to_string() });
-    }
     if DEPTH_MAX < depth {
         return Err(open_error(folder, io::Error::other("folders are nested too deeply")));
     }
@@ -144,27 +251,18 @@ fn walk(folder: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), Err
         entries.map(|entry| Ok(entry?.path())).collect::<io::Result<BTreeSet<_>>>()
     });
     for path in entries.map_err(|error| open_error(folder, error))? {
+        refuse_metadata(&path)?;
         match path.is_dir() {
-            _ if is_hidden(&path) => {}
+            _ if is_ignored(&path) => {}
             true => walk(&path, depth + 1, files)?,
-            false => files.extend(is_data(&path).then_some(path)),
+            false => files.push(path),
         }
     }
     Ok(())
 }
 
-fn is_data(path: &Path) -> bool {
-    let extension = extension_of(path);
-    BY_CONTENT.contains(&&*extension) || by_extension(&extension).is_some()
-}
-
-/// Spark's `_SUCCESS` and `.crc` files are hidden, but not a partition such as `_day=1`.
-fn is_hidden(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    // Excel keeps the lock file `~$name` beside an open workbook.
-    name.starts_with('.')
-        || name.starts_with("~$")
-        || (name.starts_with('_') && !name.contains('='))
+fn is_ignored(path: &Path) -> bool {
+    is_ignored_file(path) || (is_hidden(path) && path.is_dir())
 }
 
 fn partitions_of(file: &Path, root_depth: usize) -> Vec<Partition> {

@@ -22,6 +22,7 @@ mod dialect;
 mod durations;
 mod encoding;
 mod error;
+mod file_kind;
 mod files;
 mod frame;
 mod infer;
@@ -39,6 +40,7 @@ mod rejected;
 mod source;
 mod spelling;
 mod stream;
+mod table_formats;
 mod text;
 mod text_column;
 mod times;
@@ -47,7 +49,10 @@ mod workbook;
 
 pub use alluvium_rows::text::{JSON_INTEGER_MAX, JSON_NOT_FINITE};
 pub use error::{Error, Location};
-pub use files::{DataFile, find_files, find_objects};
+pub use file_kind::FileKind;
+pub use files::{
+    DataFile, ListedObject, Selection, find_files, find_objects, list_objects, select_files,
+};
 pub use frame::{FrameConverter, infer_frame};
 pub use infer::{Inferred, infer_schema, infer_schema_with, infer_table};
 pub use limits::{BATCH_BYTES, BATCH_ROWS, RECORD_BYTES_MAX, SAMPLE_BYTES};

@@ -190,7 +190,7 @@ fn open_file(path: &Path) -> io::Result<(File, u64)> {
     Ok((file, metadata.len()))
 }
 
-fn by_magic(start: &[u8]) -> Option<Format> {
+pub(crate) fn by_magic(start: &[u8]) -> Option<Format> {
     if start.starts_with(b"PAR1") {
         return Some(Format::Parquet);
     }

@@ -46,7 +46,7 @@ pub(super) async fn run(arguments: &LoadFiles, settings: &Settings) -> Result<()
             "--rejects must name another table than the one that is loaded",
         ));
     }
-    let inputs = Box::pin(Inputs::gather(&arguments.paths, arguments.reading.format())).await?;
+    let inputs = Box::pin(Inputs::gather(arguments)).await?;
     let mut options = arguments.reading.options();
     (options.keys_in_file_order, options.rejects_rows) = (true, arguments.rejects.is_some());
     if let Place::Directory(directory) = &settings.place

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use alluvium_export::Existing;
-use alluvium_ingest::DataFile;
+use alluvium_ingest::{FileKind, Format, Selection};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path as Key;
 use object_store::{Error, GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode};
@@ -54,8 +54,11 @@ impl Objects {
         format!("{}/{}", self.bucket, self.key)
     }
 
-    /// Returns the objects to load, sorted by key.
-    pub(crate) async fn find(&self) -> Result<Vec<(ObjectMeta, DataFile)>, Failure> {
+    /// Returns the files to load, sorted by key, and the object of each.
+    pub(crate) async fn find(
+        &self,
+        format: Option<Format>,
+    ) -> Result<(Selection, Vec<ObjectMeta>), Failure> {
         let listed = self.list().await.map_err(|error| failed("read", &self.name(), error))?;
         let by_key: BTreeMap<&str, _> =
             listed.iter().map(|it| (it.location.as_ref(), it)).collect();
@@ -67,8 +70,36 @@ impl Objects {
             by_key[key].size == 0 && (Path::new(key).extension().is_none() || is_parent(key))
         };
         let keys = by_key.keys().copied().filter(|key| !is_marker(key));
-        let found = alluvium_ingest::find_objects(&self.bucket, self.key.as_ref(), keys)?;
-        Ok(found.into_iter().map(|(key, file)| (by_key[key].clone(), file)).collect())
+        let found = alluvium_ingest::list_objects(&self.bucket, self.key.as_ref(), keys)?;
+        let (mut selection, mut objects) = (Selection::default(), Vec::new());
+        for listed in found {
+            let object = by_key[listed.key];
+            match if listed.is_data { FileKind::Data } else { self.kind_of(object, format).await? }
+            {
+                FileKind::Data => {
+                    selection.files.push(listed.file);
+                    objects.push(object.clone());
+                }
+                FileKind::Unknown => selection.skipped.push(listed.file.name()),
+                FileKind::Other => {}
+            }
+        }
+        Ok((selection.require_files(self.name())?, objects))
+    }
+
+    async fn kind_of(
+        &self,
+        object: &ObjectMeta,
+        format: Option<Format>,
+    ) -> Result<FileKind, Failure> {
+        if object.size == 0 {
+            return Ok(FileKind::Other);
+        }
+        let range = 0..object.size.min(FileKind::START_BYTES);
+        let name = format!("{}/{}", self.bucket, object.location);
+        let start = self.store.get_range(&object.location, range).await;
+        let start = start.map_err(|error| failed("read", &name, error))?;
+        Ok(FileKind::of(Path::new(&name), &start, format))
     }
 
     /// A single object needs no permission to list.

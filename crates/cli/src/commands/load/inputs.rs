@@ -3,13 +3,15 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use alluvium_ingest::{DataFile, Format, Input, Source};
+use alluvium_ingest::{DataFile, Input, Selection, Source};
 
+use crate::args::{LoadFiles, LoadMode};
 use crate::failure::Failure;
 use crate::remote::Remote;
 use crate::scratch::Scratch;
+use crate::terminal::note;
 
 /// The files of a load. Dropping it deletes the copies.
 #[derive(Default)]
@@ -21,15 +23,18 @@ pub(super) struct Inputs {
 }
 
 impl Inputs {
-    pub(super) async fn gather(paths: &[PathBuf], format: Option<Format>) -> Result<Self, Failure> {
+    pub(super) async fn gather(arguments: &LoadFiles) -> Result<Self, Failure> {
+        let (format, mut left_out) = (arguments.reading.format(), Selection::default());
         let (mut inputs, mut local, mut seen) = (Self::default(), Vec::new(), BTreeSet::new());
-        for path in paths {
+        for path in &arguments.paths {
             let remote = Remote::parse(path)?;
             inputs.sources.push(remote.as_ref().map_or_else(|| absolute(path), Remote::name));
             match remote {
                 None => local.push(path.clone()),
                 Some(Remote::S3(objects)) => {
-                    for (object, file) in objects.find().await? {
+                    let (found, stored) = objects.find(format).await?;
+                    left_out.skipped.extend(found.skipped);
+                    for (file, object) in found.files.into_iter().zip(stored) {
                         if seen.insert(file.name()) {
                             objects.download(&object, inputs.add_copy(file)?).await?;
                         }
@@ -43,9 +48,18 @@ impl Inputs {
                 }
             }
         }
-        alluvium_ingest::find_files(&local)?
-            .into_iter()
-            .try_for_each(|file| inputs.add_local(file))?;
+        left_out.skipped.retain(|name| !seen.contains(name));
+        let found = alluvium_ingest::select_files(&local, format)?;
+        left_out.skipped.extend(found.skipped);
+        match left_out.warning() {
+            // The table would lose the rows that those files were to replace.
+            Some(_) if arguments.mode == LoadMode::Replace => {
+                return Err(alluvium_ingest::Error::Unrecognized { names: left_out.skipped }.into());
+            }
+            Some(warning) => note(&warning),
+            None => {}
+        }
+        found.files.into_iter().try_for_each(|file| inputs.add_local(file))?;
         inputs.files.iter_mut().for_each(|file| file.source.format = format);
         Ok(inputs)
     }
