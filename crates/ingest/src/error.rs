@@ -289,20 +289,6 @@ impl Error {
             Self::AmbiguousHeader { .. } => {
                 "use --no-header if it is data, or else --header-rows 1"
             }
-            Self::AmbiguousTitle { line } => {
-                return Some(format!(
-                    "use --skip-rows {} if they are titles, or else --skip-rows 0",
-                    line - 1
-                ));
-            }
-            Self::SecondHeader { line, rows } => {
-                return Some(format!(
-                    "skip it with --header-rows {}, take the names from it with --skip-rows {}, \
-                     or load it with --header-rows 1",
-                    rows + 1,
-                    line - 1
-                ));
-            }
             Self::RepeatedHeader { .. } => "remove it, or load it as data with --header-rows 1",
             Self::Totals { .. } => {
                 "leave it out with --skip-footer COUNT or --rejects, or load it with --skip-footer 0"
@@ -311,33 +297,51 @@ impl Error {
             Self::LateKey { .. } => "save the input as a file, or give the key in its first row",
             Self::Compressed { .. } => "decompress the file first",
             Self::DeltaTable { .. } => "export its current rows with a Delta Lake reader first",
-            Self::TableFolder { format, .. } => {
-                return Some(format!("export its current rows with a reader for {format} first"));
-            }
             Self::Unrecognized { .. } => {
                 "name the data files with a pattern such as 'FOLDER/**/part-*'; \
                  --format loads text files without an extension"
             }
             Self::TypeConflict { .. } => "choose its type with --column NAME:TYPE",
             Self::InFile { source, .. } => return source.hint(),
-            Self::Unknown { known, .. } | Self::UnknownAt { known, .. } => {
-                return Some(format!(
-                    "the table has {}; add a column with `alluvium dataset evolve --add`",
-                    list(known)
-                ));
-            }
             Self::NumpyText { .. } => "convert each array with .tolist() before writing the file",
-            Self::Missing { found, .. } | Self::NotInFile { found, .. } => {
-                return Some(format!("the file has {}", list(found)));
-            }
             Self::NoTextForm { .. } => "use Parquet, NDJSON or Arrow IPC",
             Self::NothingToInfer { .. } => "define the columns with --column NAME:TYPE",
             Self::NullKey { .. } => "fill in the key value, or choose other columns with --key",
             Self::Json { at: Location::Line(_), .. } => "write one complete JSON object per line",
             Self::NotAnArray { .. } => "write the rows as an array of objects: [{...}, {...}]",
-            _ => return None,
+            _ => return self.hint_with_values(),
         };
         Some(hint.to_owned())
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other messages need no hint")]
+    fn hint_with_values(&self) -> Option<String> {
+        Some(match self {
+            Self::AmbiguousTitle { line } => {
+                format!("use --skip-rows {} if they are titles, or else --skip-rows 0", line - 1)
+            }
+            Self::SecondHeader { line, rows } => {
+                format!(
+                    "skip it with --header-rows {}, take the names from it with --skip-rows {}, \
+                     or load it with --header-rows 1",
+                    rows + 1,
+                    line - 1
+                )
+            }
+            Self::TableFolder { format, .. } => {
+                format!("export its current rows with a reader for {format} first")
+            }
+            Self::Unknown { known, .. } | Self::UnknownAt { known, .. } => {
+                format!(
+                    "the table has {}; add a column with `alluvium dataset evolve --add`",
+                    list(known)
+                )
+            }
+            Self::Missing { found, .. } | Self::NotInFile { found, .. } => {
+                format!("the file has {}", list(found))
+            }
+            _ => return None,
+        })
     }
 }
 
