@@ -1,5 +1,6 @@
 //! Tables by identity (ADR 0063). A name is resolved to a key once, and the key is read at any index.
 
+use alluvium_state_machine::catalog::{ColumnUses, TableColumns};
 use alluvium_state_machine::{ViewError, catalog};
 use alluvium_types::{DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex};
 
@@ -80,21 +81,38 @@ pub(crate) fn source_at(
     Ok(found)
 }
 
-/// Returns the first of `columns` that is another column in `table` than at index `defined_at`.
-pub(crate) fn replaced_column<'a>(
+/// Returns why a view cannot read a table as it is here, if it cannot: see
+/// [`TableColumns::unmet_use`].
+pub(crate) fn unmet_use(
     table: &DatasetAt,
-    mut columns: impl Iterator<Item = &'a String>,
-    defined_at: LogIndex,
+    uses: &ColumnUses,
+    defined: (Option<&DatasetName>, LogIndex),
     scope: &QueryScope,
-) -> Result<Option<&'a String>, Error> {
-    let (view, key) = (&scope.sources.view, table.key());
-    let record = catalog::table_at(view.as_ref(), key, defined_at)?;
-    let Some(record) = record.filter(|it| it.schema_version != table.record.schema_version) else {
-        return Ok(None);
-    };
-    let defined = DatasetAt::of(view, record, defined_at)?.schema;
-    Ok(columns.find(|name| {
-        let meant = defined.field(name).map(|field| field.id);
-        table.schema.field(name).is_some_and(|field| Some(field.id) != meant)
+) -> Result<Option<String>, Error> {
+    let column = columns_of(table).unmet_use(scope.sources.view.as_ref(), uses, defined)?;
+    let (name, at) = (table.name(), table.at);
+    Ok(column.map(|column| {
+        format!("column {column:?} of {name:?} is missing or different at index {at}")
     }))
+}
+
+/// The same for the changes of a table after an index.
+pub(crate) fn unmet_since(
+    table: &DatasetAt,
+    uses: &ColumnUses,
+    after: LogIndex,
+    scope: &QueryScope,
+) -> Result<Option<String>, Error> {
+    let column = columns_of(table).unmet_since(scope.sources.view.as_ref(), uses, after)?;
+    Ok(column.map(|column| {
+        let column = match scope.can_read_all() {
+            true => format!("column {column:?} of {:?}", table.name()),
+            false => "a column that it uses".to_owned(),
+        };
+        format!("{column} was added or changed after index {after}; start at a later index")
+    }))
+}
+
+fn columns_of(table: &DatasetAt) -> TableColumns<'_> {
+    TableColumns { table: table.key(), version: table.record.schema_version, schema: &table.schema }
 }

@@ -11,9 +11,7 @@ use datafusion::sql::sqlparser::ast::Ident;
 
 use alluvium_state_machine::record::QueryViewRecord;
 use alluvium_state_machine::{View, catalog as metadata_catalog};
-use alluvium_types::{
-    DatasetKey, DatasetName, Field, Footing, LogIndex, Object, Role, TEMPORARY_SCHEMA,
-};
+use alluvium_types::{DatasetKey, DatasetName, Field, Footing, LogIndex, Object, TEMPORARY_SCHEMA};
 
 use crate::cache::results::Versions;
 use crate::error::{Error, nearest, unsupported};
@@ -306,7 +304,7 @@ impl TableOrView {
         if let Ok(parsed) = name.parse::<DatasetName>()
             && metadata_catalog::view_changed_at(scope.sources.view.as_ref(), &parsed)?.is_some()
         {
-            return Ok(scope.rights.on_view(&parsed, Role::Reader));
+            return Ok(scope.can_read_view(&parsed));
         }
         Ok(key_named(name, at, scope)?.is_some_and(|key| scope.can_read(key)))
     }
@@ -331,7 +329,7 @@ impl TableOrView {
         at: LogIndex,
         scope: &QueryScope,
     ) -> Result<Option<Self>, Error> {
-        let may_read = |name: &DatasetName| scope.rights.on_view(name, Role::Reader);
+        let may_read = |name: &DatasetName| scope.can_read_view(name);
         match ViewAt::find(scope, name, at) {
             Ok(None) => {}
             // Not even that it is broken is said.

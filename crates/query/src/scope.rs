@@ -15,7 +15,8 @@ use datafusion::catalog::{SchemaProvider, TableProvider};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{
-    DatasetKey, Incarnation, LogIndex, Rights, Role, TEMPORARY_SCHEMA, UserName, ViewSource,
+    DatasetKey, DatasetName, Incarnation, LogIndex, Rights, Role, TEMPORARY_SCHEMA, UserName,
+    ViewSource,
 };
 
 use crate::cache::footers::Footers;
@@ -94,6 +95,8 @@ pub(crate) struct QueryScope {
 /// A view over a query, as its own query sees it.
 pub(crate) struct WithinView {
     pub(crate) sources: Vec<ViewSource>,
+    /// Its stored text.
+    pub(crate) query: String,
     /// The index of its definition.
     pub(crate) defined_at: LogIndex,
     /// The index at which it is read.
@@ -143,6 +146,20 @@ impl QueryScope {
     /// Returns whether the user may read a table. One that is not committed is their own.
     pub(crate) fn can_read(&self, dataset: DatasetKey) -> bool {
         dataset.incarnation == Incarnation::UNMADE || self.rights.on_dataset(dataset, Role::Reader)
+    }
+
+    /// Returns whether the user may read a view.
+    pub(crate) fn can_read_view(&self, view: &DatasetName) -> bool {
+        self.rights.on_view(view, Role::Reader) || self.is_own_view(view)
+    }
+
+    /// Returns whether a view is a temporary one of this session. It reads with the session's
+    /// privileges.
+    pub(crate) fn is_own_view(&self, view: &DatasetName) -> bool {
+        // One that the log has is not temporary, whatever its name.
+        view.as_str().split_once('.').is_some_and(|(schema, _)| schema == TEMPORARY_SCHEMA)
+            && catalog::view_changed_at(self.sources.view.as_ref(), view)
+                .is_ok_and(|index| index == Some(LogIndex(0)))
     }
 
     /// Returns the index that an `AS OF` names for all tables, or else the query's.

@@ -13,11 +13,12 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr as PlanExpr, LogicalPlanBuilder};
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, TableAlias, TableFactor, VisitorMut};
 
+use alluvium_state_machine::catalog::{ColumnUses, Reliance};
 use alluvium_state_machine::{OnBranch, catalog};
 use alluvium_types::{DatasetKey, LogIndex, ViewSource};
 
 use crate::error::Error;
-use crate::identity::{is_live, referenced, replaced_column, source_at, table_at};
+use crate::identity::{is_live, referenced, source_at, table_at, unmet_since, unmet_use};
 use crate::name_lookup::{TableOrView, qualify, table_not_found};
 use crate::parse::table_calls::TableCall;
 use crate::parse::{MAIN, Relation, normalized, table_name};
@@ -31,9 +32,25 @@ pub(crate) struct Source {
     pub(crate) found: TableOrView,
     /// The columns that a view sees of it; `None` outside a view.
     pub(crate) columns: Option<Vec<String>>,
+    /// Those of them that the view uses.
+    uses: ColumnUses,
 }
 
 impl Source {
+    fn whole(found: TableOrView) -> Self {
+        Self { found, columns: None, uses: ColumnUses::new() }
+    }
+
+    /// Refuses a read of the changes after an index, if a view would see other columns in them.
+    pub(crate) fn check_since(&self, after: LogIndex, scope: &QueryScope) -> Result<(), Error> {
+        let (table, uses) = match &self.found {
+            TableOrView::Dataset(_) if self.uses.is_empty() => return Ok(()),
+            TableOrView::Dataset(table) => (table, self.uses.clone()),
+            TableOrView::View(view) => (view.dataset(), view.uses(&self.uses)),
+        };
+        check(self.found.name(), unmet_since(table, &uses, after, scope)?)
+    }
+
     /// Returns it as DataFusion reads it. `at` is the index at which it was found.
     pub(crate) fn into_provider(
         self,
@@ -70,8 +87,7 @@ pub(crate) fn of_argument(
     let (name, is_quoted) = (argument.name().name, argument.is_quoted());
     let found = match &scope.within {
         Some(view) => within((&name, is_quoted), view, at, scope)?,
-        None => TableOrView::named(&name, is_quoted, at, scope)?
-            .map(|found| Source { found, columns: None }),
+        None => TableOrView::named(&name, is_quoted, at, scope)?.map(Source::whole),
     };
     found.map_or_else(|| Err(table_not_found(&name, at, scope)?), Ok)
 }
@@ -88,7 +104,7 @@ pub(crate) fn within(
             Some(found) => Ok(Some(found)),
             None => Err(table_not_found(source.name.as_str(), at, scope)?),
         },
-        None => unrecorded((word, is_quoted), view.defined_at, at, scope),
+        None => unrecorded((word, is_quoted), view, at, scope),
     }
 }
 
@@ -99,36 +115,38 @@ fn recorded(
 ) -> Result<Option<Source>, Error> {
     let (metadata, name) = (scope.sources.view.as_ref(), &source.name);
     let columns = Some(source.columns.clone());
+    let uses: ColumnUses = source.used.iter().map(|it| (it.clone(), Reliance::Type)).collect();
     let key = match referenced(&source.written) {
         Some(key) => is_live(key, scope)?.then_some(key),
         None if catalog::view_changed_at(metadata, name)?.is_some() => {
             let found = TableOrView::by_name(name.as_str(), at, scope)?;
-            return Ok(found.map(|found| Source { found, columns }));
+            if let Some(TableOrView::View(view)) = &found {
+                view.check(&uses, scope)?;
+            }
+            return Ok(found.map(|found| Source { found, columns, uses }));
         }
         None => catalog::view_source(metadata, name)?,
     };
     let Some(key) = key.filter(|key| scope.can_read(*key)) else { return Ok(None) };
     let Some(table) = source_at(key, Some(name.clone()), at, scope)? else { return Ok(None) };
-    let missing = source.used.iter().find(|column| table.schema.field(column).is_none());
-    match missing.or(replaced_column(&table, source.used.iter(), LogIndex::MAX, scope)?) {
-        Some(column) => Err(changed(table.name(), column, at)),
-        None => Ok(Some(Source { found: TableOrView::Dataset(table), columns })),
-    }
+    let on_main = referenced(&source.written).is_none().then_some(name);
+    check(table.name(), unmet_use(&table, &uses, (on_main, LogIndex::MAX), scope)?)?;
+    Ok(Some(Source { found: TableOrView::Dataset(table), columns, uses }))
 }
 
 /// Finds a source that an earlier version did not record: the argument of a table function, or a
 /// table with the name of a `WITH` query. It is what the name meant when the view was defined.
 fn unrecorded(
     (word, is_quoted): (&str, bool),
-    defined_at: LogIndex,
+    view: &WithinView,
     at: LogIndex,
     scope: &QueryScope,
 ) -> Result<Option<Source>, Error> {
-    let metadata = scope.sources.view.as_ref();
+    let (metadata, defined_at) = (scope.sources.view.as_ref(), view.defined_at);
     let Some(on_main) = key_then((word, is_quoted), defined_at, scope)? else {
         let found = TableOrView::named(word, is_quoted, at, scope)?;
         let view = found.filter(|found| matches!(found, TableOrView::View(_)));
-        return Ok(view.map(|found| Source { found, columns: None }));
+        return Ok(view.map(Source::whole));
     };
     let Some(key) = catalog::counterpart(metadata, on_main)? else { return Ok(None) };
     if !scope.can_read(key) || !is_live(key, scope)? {
@@ -142,10 +160,22 @@ fn unrecorded(
         return Ok(None);
     };
     let columns = Vec::from_iter(defined.schema.fields.into_iter().map(|field| field.name));
-    match replaced_column(&table, columns.iter(), defined_at, scope)? {
-        Some(column) => Err(changed(table.name(), column, at)),
-        None => Ok(Some(Source { found: TableOrView::Dataset(table), columns: Some(columns) })),
+    // Nothing records what it uses, or has kept that from being widened since.
+    let query = view.query.to_lowercase();
+    let words = Vec::from_iter(query.split(|it: char| !it.is_alphanumeric() && it != '_'));
+    let (mut uses, mut read) = (ColumnUses::new(), ColumnUses::new());
+    // A query that needs a missing column cannot be planned.
+    for column in columns.iter().filter(|it| table.schema.field(it).is_some()) {
+        let folded = column.to_lowercase();
+        if words.contains(&folded.as_str()) || query.contains(&format!("\"{folded}\"")) {
+            uses.insert(column.clone(), Reliance::Order);
+        } else if query.contains('*') {
+            read.insert(column.clone(), Reliance::Values);
+        }
     }
+    read.extend(uses.clone());
+    check(table.name(), unmet_use(&table, &read, (None, defined_at), scope)?)?;
+    Ok(Some(Source { found: TableOrView::Dataset(table), columns: Some(columns), uses }))
 }
 
 /// Returns the table of main that had a name at an index. The search path of the view's owner is not
@@ -170,9 +200,8 @@ fn key_then(
     Ok(only(&|name| name.split_once('.').is_some_and(|(_, table)| is_word(table))))
 }
 
-fn changed(table: &str, column: &str, at: LogIndex) -> Error {
-    let reason = format!("its column {column:?} is missing or a different one at index {at}");
-    Error::ViewBroken { view: table.to_owned(), reason }
+fn check(name: &str, fault: Option<String>) -> Result<(), Error> {
+    fault.map_or(Ok(()), |reason| Err(Error::ViewBroken { view: name.to_owned(), reason }))
 }
 
 /// Hides all but `columns`, if they are given.

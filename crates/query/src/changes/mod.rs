@@ -93,7 +93,11 @@ impl TableFunctionImpl for ChangesFunction {
         if after.zip(upto).is_some_and(|(after, upto)| upto < after) {
             return plan_err!("the range of {USAGE} ends before it begins");
         }
-        let Source { found, columns } = self.table(name, cursor, upto.unwrap_or(end))?;
+        let source = self.table(name, cursor, upto.unwrap_or(end))?;
+        if let Some(after) = after {
+            source.check_since(after, scope)?;
+        }
+        let Source { found, columns, .. } = source;
         let dataset = match &found {
             TableOrView::Dataset(dataset) => dataset.clone(),
             TableOrView::View(view) => view.dataset().clone(),

@@ -78,15 +78,12 @@ impl Planner {
     ) -> Result<SessionState, Error> {
         let catalog = Arc::new(QueryCatalog::new(Arc::clone(scope)));
         let mut state = self.session.open(catalog, Arc::clone(&scope.stores), memory_bytes)?;
-        state.config_mut().set_extension(Arc::new(scope.mode.clone()));
+        crate::view::settings::install(&scope.mode, &mut state);
         state.config_mut().set_extension(Arc::new(lower::TableFormats(formats::of_table)));
         state.config_mut().options_mut().extensions.insert(scope.stop.clone());
         // Functions get this copy of the options when they run.
         if let Some(options) = &mut state.execution_props_mut().config_options {
             Arc::make_mut(options).extensions.insert(scope.stop.clone());
-        }
-        if let Some(zone) = &scope.mode.zone {
-            state.config_mut().options_mut().execution.time_zone = Some(zone.to_string());
         }
         let start_ns = state
             .execution_props()

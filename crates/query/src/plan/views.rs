@@ -2,7 +2,6 @@
 
 use crate::mode::SqlMode;
 use crate::semantics::fix_instants;
-use alluvium_types::Dialect;
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
@@ -23,6 +22,7 @@ use crate::parse::{Names, parse_single, query_of_view, split_version, tokenize};
 use crate::scope::{QueryScope, WithinView};
 use crate::semantics::typed_plan;
 use crate::view::query::{QueryViewTable, inline};
+use crate::view::settings::{of_stored_query, selects_by_time};
 use crate::view_sources::with_columns;
 
 /// The most views over queries that one statement expands, counting each use.
@@ -56,7 +56,8 @@ impl Planner {
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<Lowered, Error> {
-        let inner = inner_scope(view.0, (scope.at, scope.at), scope.rights.clone(), scope);
+        let mode = of_stored_query(&view.0.query).0;
+        let inner = inner_scope(view.0, (scope.at, scope.at), (scope.rights.clone(), mode), scope);
         self.plan_query(view, inner, &mut (memory_bytes, EXPANSIONS_MAX)).await
     }
 
@@ -69,13 +70,13 @@ impl Planner {
         let broken = |reason: String| Error::ViewBroken { view: name.to_string(), reason };
         budget.1 =
             budget.1.checked_sub(1).ok_or_else(|| broken("it reads too many views".into()))?;
-        let rights = owner_rights(&record, scope)?;
+        let is_own = scope.is_own_view(&name);
+        let rights =
+            if is_own { Some(scope.rights.clone()) } else { owner_rights(&record, scope)? };
         let rights = rights.ok_or_else(|| broken("its owner was dropped".to_owned()))?;
-        let inner = inner_scope(&record.view, (record.changed_at, at), rights, scope);
-        let (is_open, plan) = (
-            scope.can_read_all(),
-            Box::pin(self.plan_query((&record.view, Reading::Stored), inner, budget)).await,
-        );
+        let is_open = is_own || scope.can_read_all();
+        let (mode, plan) =
+            Box::pin(self.plan_stored((&record, rights, is_open), (scope, at), budget)).await;
         // After a rename in between, the name of a source may have meant another table.
         let current = catalog::query_view(scope.sources.view.as_ref(), &name)?;
         let current = current.ok_or_else(|| broken("it was dropped or renamed".to_owned()))?;
@@ -108,7 +109,34 @@ impl Planner {
         let types = record.view.columns.iter().zip(declared_types);
         let declared_types =
             types.filter_map(|(field, it)| Some((field.name.clone(), it?.to_owned()))).collect();
-        Ok(Arc::new(QueryViewTable { name, plan, declared_types, is_open }))
+        let is_open = is_open && mode.zone == scope.mode.zone;
+        Ok(Arc::new(QueryViewTable { name, plan, declared_types, mode, is_open }))
+    }
+
+    /// Plans a view in the time zone of its creation. A reader from whom it hides nothing gets their
+    /// own zone, unless that could change which rows it selects.
+    async fn plan_stored(
+        &self,
+        (record, rights, is_open): (&QueryViewRecord, Rights, bool),
+        (scope, at): (&Arc<QueryScope>, LogIndex),
+        budget: &mut (usize, usize),
+    ) -> (SqlMode, Result<Lowered, Error>) {
+        let (view, before) = ((&record.view, Reading::Stored), *budget);
+        let mut mode = of_stored_query(&record.view.query).0;
+        let inner = |mode: &SqlMode| {
+            inner_scope(view.0, (record.changed_at, at), (rights.clone(), mode.clone()), scope)
+        };
+        let plan = Box::pin(self.plan_query(view, inner(&mode), budget)).await;
+        let follows_reader = is_open
+            && mode.zone != scope.mode.zone
+            && plan.as_ref().is_ok_and(|it| matches!(selects_by_time(&it.plan), Ok(false)));
+        if !follows_reader {
+            return (mode, plan);
+        }
+        *budget = before;
+        mode.zone.clone_from(&scope.mode.zone);
+        let plan = Box::pin(self.plan_query(view, inner(&mode), budget)).await;
+        (mode, plan)
     }
 
     async fn plan_query(
@@ -174,10 +202,10 @@ fn owner_rights(record: &QueryViewRecord, scope: &QueryScope) -> Result<Option<R
 fn inner_scope(
     view: &QueryView,
     (defined_at, at): (LogIndex, LogIndex),
-    rights: Rights,
+    (rights, mode): (Rights, SqlMode),
     outer: &QueryScope,
 ) -> Arc<QueryScope> {
-    let within = Some(Arc::new(WithinView { sources: view.sources.clone(), defined_at, at }));
-    let mode = SqlMode { dialect: Dialect::of_stored(&view.query).0, ..outer.mode.clone() };
+    let (sources, query) = (view.sources.clone(), view.query.clone());
+    let within = Some(Arc::new(WithinView { sources, query, defined_at, at }));
     Arc::new(QueryScope { mode, bound: Arc::default(), within, rights, ..outer.clone() })
 }

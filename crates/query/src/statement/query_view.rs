@@ -30,6 +30,7 @@ use crate::plan::Planner;
 use crate::plan::formats::with_formats;
 use crate::schemas;
 use crate::scope::QueryScope;
+use crate::view::settings::stored_query;
 use crate::view_sources::{Renamed, argument, of_argument};
 
 const AS_OF: &str = "AS OF in a view; read the view AS OF an index";
@@ -71,13 +72,13 @@ impl Planner {
             query.walk_all(&mut by_reference(sources.values_mut(), scope)?);
         }
         let (query, sources) =
-            (scope.mode.dialect.stored(&printed(query)), sources.into_values().collect());
+            (stored_query(&scope.mode, &printed(query)), sources.into_values().collect());
         let mut view = QueryView { query, columns: Vec::new(), sources, owner: None };
         let mut lowered =
             self.plan_definition((&view, Reading::AsWritten), scope, memory_bytes).await?;
         if !lowered.stars.is_empty() {
             view.query =
-                scope.mode.dialect.stored(&ExpandStars(&lowered.stars).apply(&view.query)?);
+                stored_query(&scope.mode, &ExpandStars(&lowered.stars).apply(&view.query)?);
             lowered = self.plan_definition((&view, Reading::Stored), scope, memory_bytes).await?;
         }
         let (plan, used) = (lowered.plan, &lowered.referenced | &calls.columns);

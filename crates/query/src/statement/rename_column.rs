@@ -21,6 +21,7 @@ use crate::parse::{
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use crate::view::settings::{of_stored_query, stored_query};
 
 /// Returns whether a view reads a column of a table.
 pub(super) fn is_read_by_view(
@@ -61,13 +62,13 @@ pub(super) fn view_texts(
             let mut sources = record.view.sources;
             sources
                 .retain(|it| it.name == table.record.name && it.used.iter().any(|it| it == column));
-            let (dialect, text) = Dialect::of_stored(&record.view.query);
+            let (mode, text) = of_stored_query(&record.view.query);
             let mut statement = parse_single(tokenize(text)?)?;
             let query = query_of_view(&mut statement)?;
             if !sources.is_empty()
                 && query.walk_mut(&mut UnderOldName { sources, column, to }).is_continue()
             {
-                texts.push((name, dialect.stored(&printed(query))));
+                texts.push((name, stored_query(&mode, &printed(query))));
             }
         }
     }

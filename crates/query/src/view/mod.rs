@@ -2,7 +2,7 @@
 //!
 //! A query's own expressions are evaluated only on what the view shows. The current definition also
 //! applies to `AS OF` queries, so that an older one cannot reveal what has been redacted since. It
-//! reads the same table at every index, and fails where that had other columns under their names.
+//! reads the same table at every index, and fails where the columns that it uses were not the same.
 
 use crate::lower::{marked_columns, result::declared_types};
 use crate::mode::SqlMode;
@@ -22,6 +22,7 @@ use datafusion::logical_expr::{Expr, Operator, TableProviderFilterPushDown, bina
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
 
+use alluvium_state_machine::catalog::ColumnUses;
 use alluvium_state_machine::record::ViewRecord;
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{
@@ -31,7 +32,7 @@ use alluvium_types::{
 use crate::cache::results::Versions;
 use crate::condition::condition;
 use crate::error::Error;
-use crate::identity::{replaced_column, source_at};
+use crate::identity::{source_at, unmet_use};
 use crate::scan::DatasetTable;
 use crate::scan::provider::delegate_scan;
 use crate::scope::QueryScope;
@@ -40,6 +41,7 @@ use crate::snapshot::DatasetAt;
 
 pub(crate) mod query;
 pub(crate) mod redaction;
+pub(crate) mod settings;
 
 use redaction::{Shown, ViewExec};
 pub(crate) use redaction::{redaction, redaction_clause};
@@ -110,7 +112,28 @@ impl ViewAt {
                 return Err(broken(format!("{over:?} has no column {column:?} at index {at}")));
             }
         }
-        Ok(Self { name, record, base, arrow: Arc::new(ArrowSchema::new(fields)) })
+        let view = Self { name, record, base, arrow: Arc::new(ArrowSchema::new(fields)) };
+        view.check(&ColumnUses::new(), scope)?;
+        Ok(view)
+    }
+
+    /// Returns what it uses of [`Self::dataset`]. `above` is what another view uses of it.
+    pub(crate) fn uses(&self, above: &ColumnUses) -> ColumnUses {
+        let uses = catalog::view_uses(&self.record.definition, above);
+        match &self.base {
+            Base::View(view) => view.uses(&uses),
+            Base::Dataset(_) => uses,
+        }
+    }
+
+    /// Refuses a table whose columns are not those that the view, and one above it, depend on.
+    pub(crate) fn check(&self, above: &ColumnUses, scope: &QueryScope) -> Result<(), Error> {
+        let table = self.dataset();
+        let defined = (Some(&table.record.name), LogIndex::MAX);
+        match unmet_use(table, &self.uses(above), defined, scope)? {
+            Some(reason) => Err(Error::ViewBroken { view: self.name.to_string(), reason }),
+            None => Ok(()),
+        }
     }
 
     /// Adds the view, and whatever it is over, to the state that a question is about.
@@ -205,15 +228,8 @@ fn base_table(
     let over = definition.base.as_str();
     let key = catalog::view_source(scope.sources.view.as_ref(), &definition.base)?;
     let table = key.map(|key| source_at(key, Some(definition.base.clone()), at, scope));
-    let Some(table) = table.transpose()?.flatten() else {
-        return Ok(Err(format!("table {over:?} does not exist at index {at}")));
-    };
-    let filtered = definition.filter.iter().flat_map(|filter| &filter.columns);
-    let named = definition.columns.iter().map(|column| &column.source).chain(filtered);
-    Ok(match replaced_column(&table, named, LogIndex::MAX, scope)? {
-        Some(name) => Err(format!("{over:?} had a different column named {name:?} at index {at}")),
-        None => Ok(table),
-    })
+    let missing = || format!("table {over:?} does not exist at index {at}");
+    Ok(table.transpose()?.flatten().ok_or_else(missing))
 }
 
 /// Returns the column that is shown in the place of another.
@@ -377,12 +393,14 @@ impl ViewTable {
                 }
                 let planner = state.as_any().downcast_ref::<SessionState>();
                 let planner = planner.expect("queries are planned by DataFusion's own session");
+                // The settings of a reader must not decide which rows they see.
+                let (dialect, text) = Dialect::of_stored(&filter.predicate);
+                let mode = SqlMode { dialect, ..SqlMode::default() };
+                let planner = settings::in_mode(planner, &mode);
+                let planner: &SessionState = &planner;
                 let formats = |column: &str| stored_format(self.base.as_ref(), column);
                 let declared = declared_types(&*marked_columns(&self.base, planner)?);
                 let marked = with_declared_types(&with_marks(&base, &formats), &declared);
-                // The time zone of a reader must not decide which rows they see.
-                let (dialect, text) = Dialect::of_stored(&filter.predicate);
-                let mode = SqlMode { dialect, zone: None };
                 let filter = condition((planner, &mode), &base, marked, &Statement::from(text))?;
                 let filter = guarded_filter(filter, Arc::clone(&base).try_into()?, planner, &mode)?;
                 below.push(filter.clone());

@@ -1,7 +1,8 @@
 //! A view over any query, as a table of the plan that reads it.
 //!
 //! For a user who may read everything, its plan becomes part of the outer one. For anyone else it
-//! is planned apart, so that their expressions are never evaluated on rows that it hides.
+//! is planned apart, so that their expressions are never evaluated on rows that it hides. So is
+//! a view that is evaluated in another time zone than the outer plan.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +24,8 @@ use alluvium_types::DatasetName;
 
 use super::leakproof;
 use super::redaction::{Shown, ViewExec};
+use super::settings::in_mode;
+use crate::mode::SqlMode;
 use crate::scan::provider::delegate_scan;
 
 /// A view and its typed plan.
@@ -31,7 +34,9 @@ pub(crate) struct QueryViewTable {
     pub(crate) name: DatasetName,
     pub(crate) plan: LogicalPlan,
     pub(crate) declared_types: BTreeMap<String, String>,
-    /// Whether the user may see what it hides.
+    /// The mode of its plan.
+    pub(crate) mode: SqlMode,
+    /// Whether its plan may become part of the outer one.
     pub(crate) is_open: bool,
 }
 
@@ -87,6 +92,8 @@ impl QueryViewTable {
     ) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let state = state.as_any().downcast_ref::<SessionState>();
         let state = state.expect("queries are planned by DataFusion's own session");
+        let state = in_mode(state, &self.mode);
+        let state: &SessionState = &state;
         let schema = self.schema();
         let wanted = projection.cloned().unwrap_or_else(|| (0..schema.fields().len()).collect());
         let mut plan = LogicalPlanBuilder::from(self.plan.clone());

@@ -151,7 +151,7 @@ fn query_text(view: &QueryView, scope: &QueryScope) -> Result<String, Error> {
     for source in view.sources.iter().filter(|it| it.written != it.name.as_str()) {
         renamed.0.push((source.written.clone(), qualified(&source.name, scope)?));
     }
-    let (_, query) = Dialect::of_stored(&view.query);
+    let (_, query) = crate::view::settings::of_stored_query(&view.query);
     if renamed.0.is_empty() {
         return Ok(query.to_owned());
     }

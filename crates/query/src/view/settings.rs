@@ -1,0 +1,129 @@
+//! The session settings under which the query of a view is evaluated (ADR 0090).
+//!
+//! A view keeps the dialect and the time zone of its creation, in comments before its stored text.
+//! All other settings have their defaults.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use datafusion::common::DFSchema;
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::datasource::source_as_provider;
+use datafusion::error::Result as PlanResult;
+use datafusion::execution::context::SessionState;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Distinct, Expr, ExprSchemable as _, LogicalPlan};
+
+use alluvium_types::Dialect;
+
+use super::query::QueryViewTable;
+use crate::mode::{SqlMode, zone_named_by};
+
+const ZONE_START: &str = "/* time zone ";
+const ZONE_END: &str = " */ ";
+
+/// Returns the text to store for the query of a view.
+pub(crate) fn stored_query(mode: &SqlMode, sql: &str) -> String {
+    match &mode.zone {
+        Some(zone) => mode.dialect.stored(&format!("{ZONE_START}{zone}{ZONE_END}{sql}")),
+        None => mode.dialect.stored(sql),
+    }
+}
+
+/// Returns the mode and the SQL of a stored query.
+pub(crate) fn of_stored_query(text: &str) -> (SqlMode, &str) {
+    let (dialect, text) = Dialect::of_stored(text);
+    let marked = text.strip_prefix(ZONE_START).and_then(|rest| rest.split_once(ZONE_END));
+    let zone = marked.map(|(zone, _)| zone.into());
+    (SqlMode { dialect, zone, ..SqlMode::default() }, marked.map_or(text, |(_, sql)| sql))
+}
+
+/// Makes a session plan and optimize in a mode.
+pub(crate) fn install(mode: &SqlMode, state: &mut SessionState) {
+    state.config_mut().set_extension(Arc::new(mode.clone()));
+    let zone = mode.zone.as_deref().unwrap_or("UTC");
+    state.config_mut().options_mut().execution.time_zone = Some(zone.to_owned());
+}
+
+/// Returns the session of a reader with the settings of a view.
+pub(super) fn in_mode<'a>(state: &'a SessionState, mode: &SqlMode) -> Cow<'a, SessionState> {
+    let mut state = Cow::Borrowed(state);
+    if SqlMode::of(&state) != *mode {
+        install(mode, state.to_mut());
+    }
+    state
+}
+
+/// Returns whether the time zone could decide which rows a plan keeps: a condition or a limit
+/// computes with a time, or has such a computation below it.
+pub(crate) fn selects_by_time(plan: &LogicalPlan) -> PlanResult<bool> {
+    any_node(plan, &|node| {
+        let selects = matches!(
+            node,
+            LogicalPlan::Filter(_)
+                | LogicalPlan::Join(_)
+                | LogicalPlan::Limit(_)
+                | LogicalPlan::Distinct(Distinct::On(_))
+        );
+        Ok(selects && any_node(node, &computes_with_time)?)
+    })
+}
+
+fn any_node(
+    plan: &LogicalPlan,
+    holds: &dyn Fn(&LogicalPlan) -> PlanResult<bool>,
+) -> PlanResult<bool> {
+    let walk = plan.apply_with_subqueries(|node| {
+        Ok(if holds(node)? { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    Ok(walk == TreeNodeRecursion::Stop)
+}
+
+fn computes_with_time(node: &LogicalPlan) -> PlanResult<bool> {
+    if let LogicalPlan::TableScan(scan) = node
+        && let Ok(table) = source_as_provider(&scan.source)
+        && let Some(view) = table.downcast_ref::<QueryViewTable>()
+    {
+        return any_node(&view.plan, &computes_with_time);
+    }
+    let schema = merge_schema(&node.inputs());
+    for expr in node.expressions().into_iter().map(Expr::unalias) {
+        if !matches!(expr, Expr::Column(_)) && expr.exists(|part| Ok(is_time(part, &schema)))? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns whether an expression is an instant, or a call that may read the clock or the zone.
+fn is_time(expr: &Expr, schema: &DFSchema) -> bool {
+    let is_call = matches!(expr, Expr::ScalarFunction(_));
+    let is_operand = matches!(
+        expr,
+        Expr::Column(_)
+            | Expr::Literal(..)
+            | Expr::Cast(_)
+            | Expr::TryCast(_)
+            | Expr::ScalarSubquery(_)
+    );
+    (is_call || is_operand)
+        && expr
+            .get_type(schema)
+            .map_or(true, |it| zone_named_by(&it).is_some() || (is_call && it.is_temporal()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_query_keeps_its_dialect_and_zone() {
+        for dialect in [Dialect::Alluvium, Dialect::Postgresql] {
+            for zone in [None, Some("Asia/Tokyo"), Some("-03:30")] {
+                let mode = SqlMode { dialect, zone: zone.map(Arc::from), ..SqlMode::default() };
+                let stored = stored_query(&mode, "SELECT ' */ '");
+                assert_eq!(of_stored_query(&stored), (mode, "SELECT ' */ '"));
+            }
+        }
+    }
+}
