@@ -60,6 +60,19 @@ def test_a_replica_reads_writes_and_catches_up(nodes, tmp_path):
         alluvium.connect(tmp_path / "1", join=peer)
 
 
+def test_a_replica_does_not_join_another_cluster(tmp_path, serve):
+    own, other = (serve(tmp_path / name, "--peer", "127.0.0.1:0")["peer"] for name in "ab")
+    copy = tmp_path / "copy"
+    with alluvium.connect(copy, join=own) as replica:
+        replica.write("t", {"n": [1]})
+        with pytest.raises(alluvium.OperationalError, match="belongs to cluster"):
+            alluvium.connect(copy, join=other)
+        with alluvium.connect(copy, join=own.replace("127.0.0.1", "localhost")) as second:
+            assert total(second) == 1
+    with pytest.raises(alluvium.OperationalError, match="belongs to cluster"):
+        alluvium.connect(copy, join=other)
+
+
 def test_writes_and_the_feed_survive_a_leader_change(nodes, monkeypatch):
     with alluvium.connect([node["listening"] for node in nodes]) as lake:
         lose_next_response(monkeypatch, lambda: None)

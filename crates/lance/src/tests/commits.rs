@@ -197,3 +197,26 @@ async fn a_table_that_is_rebuilt_in_place_gets_fresh_caches() {
         assert_eq!(found["id"].as_primitive::<Int64Type>().values().to_vec(), expected);
     }
 }
+
+#[tokio::test]
+async fn a_manifest_of_a_newer_format_is_refused_and_kept() {
+    let fixture = Fixture::new();
+    fixture.sync(1, &[(1, 0..3, &[])]).await.unwrap();
+    let snapshot = fixture.newest().await;
+    let mut segment = fixture.segment(&snapshot, 1).await;
+    segment.name = "words@1/gin".to_owned();
+    fixture.table.commit_indexes(&snapshot, vec![segment], &[], 1).await.unwrap();
+
+    let key = fixture.name.manifest(2);
+    let mut object = fixture.get(&key).await.to_vec();
+    // The key, and the tag, length and text of its value.
+    let entry = b"alluvium.manifest_format\x12\x012";
+    let at = object.windows(entry.len()).position(|it| it == entry).expect("it has format 2");
+    object[at + entry.len() - 1] = b'3';
+    let newer = crate::store::checksum::with_header(object);
+    fixture.overwrite(&key, newer.clone()).await;
+
+    let error = fixture.reopen().sync(2, &[(1, 0..3, &[0])]).await.unwrap_err();
+    assert!(matches!(error, LanceError::NewerManifest { found: 3, supported: 2, .. }), "{error}");
+    assert_eq!(fixture.get(&key).await, newer);
+}
