@@ -6,7 +6,7 @@
 
 use alluvium_parquet::RowGroup;
 use alluvium_rows::{KeyEncoder, adapt};
-use alluvium_state_machine::catalog;
+use alluvium_state_machine::catalog::{self, ErasedKeys, RowSelector, SchemaHistory};
 use alluvium_state_machine::record::{FileContent, FileRecord};
 use alluvium_types::{AttestOutcome, Attested, FileId, LogIndex, Schema};
 use arrow::array::{BooleanArray, RecordBatch};
@@ -16,7 +16,7 @@ use roaring::RoaringBitmap;
 use crate::context::{FileContext, storage_digest, yield_now};
 use crate::error::{Error, Sums};
 use crate::publish::{Output, hashes, parquet, read_attested, read_back, slices};
-use crate::tombstones::TombstoneIndex;
+use crate::tombstones::{TombstoneIndex, row_indexes};
 
 /// Makes a planned compaction: writes the output, reads it back, and returns what to attest; `Empty` when no
 /// row is left. Memory is bounded by the output and by one input.
@@ -70,20 +70,19 @@ pub async fn erase(
     let FileContent::Erasure { erasure, input, rows, .. } = &plan.content else {
         return Err(unplanned());
     };
-    let keys = catalog::erasure_keys(view, *erasure)?.ok_or_else(unplanned)?;
+    let keys = ErasedKeys::of(view, *erasure)?.ok_or_else(unplanned)?;
     let cutoff = rows.last().ok_or_else(unplanned)?.0.next();
     let record = catalog::file(view, context.key(), *input, LogIndex::MAX)?;
     let Some((record, attested)) = record.as_ref().and_then(|it| Some((it, it.attested()?))) else {
         return Err(Error::Input { file: plan.file, input: *input });
     };
     let schema = catalog::schema(view, context.key(), plan.schema_version, LogIndex::MAX)?;
-    let index = TombstoneIndex::from_blocks(&[(cutoff, keys)]);
-    let filter = TombstoneFilter { keys: KeyEncoder::new(&schema)?, index };
+    let history = SchemaHistory::of(view, &context.dataset)?;
+    let selector = keys.select(&history, &schema).ok_or_else(unplanned)?;
+    let filter = RowFilter::Erased(KeyEncoder::new(&selector.schema)?, selector);
     let mut rewrite =
         Rewrite::new(plan, cutoff, Some(filter), Output::new(context, plan, &schema)?);
-    // Its rows may have indexes below the tombstones that it has folded.
-    let record = FileRecord { folded_to: LogIndex(0), ..record.clone() };
-    rewrite.input(context, (&record, attested), (&schema, &schema), is_stopping).await?;
+    rewrite.input(context, (record, attested), (&schema, &schema), is_stopping).await?;
     rewrite.finish(context).await
 }
 
@@ -107,10 +106,37 @@ pub(crate) async fn blamed<T>(
     outcome
 }
 
-/// The tombstones that a compaction folds.
-struct TombstoneFilter {
-    keys: KeyEncoder,
-    index: TombstoneIndex,
+/// The rows that a rewrite leaves out.
+enum RowFilter<'a> {
+    /// Those that the tombstones of a compaction hide.
+    Tombstones(KeyEncoder, TombstoneIndex),
+    /// Those of an erasure.
+    Erased(KeyEncoder, RowSelector<'a>),
+}
+
+impl RowFilter<'_> {
+    /// Returns their positions among the rows from below `cutoff` of a file.
+    fn positions(
+        &self,
+        rows: &RecordBatch,
+        folded_to: LogIndex,
+        cutoff: LogIndex,
+    ) -> Result<RoaringBitmap, Error> {
+        match self {
+            Self::Tombstones(keys, index) => {
+                Ok(index.resolve_after(keys, rows, folded_to, cutoff)?)
+            }
+            Self::Erased(keys, selector) => {
+                let (indexes, mut found) = (row_indexes(rows)?, RoaringBitmap::new());
+                keys.encode_present_rows(rows, |row, key| {
+                    if indexes[row] < cutoff.0 && selector.matches(key) {
+                        found.insert(u32::try_from(row).expect("a batch has fewer than 2^32 rows"));
+                    }
+                })?;
+                Ok(found)
+            }
+        }
+    }
 }
 
 fn tombstones(
@@ -118,7 +144,7 @@ fn tombstones(
     schema: &Schema,
     cutoff: LogIndex,
     at: LogIndex,
-) -> Result<Option<TombstoneFilter>, Error> {
+) -> Result<Option<RowFilter<'static>>, Error> {
     if schema.key_columns.is_empty() {
         return Ok(None);
     }
@@ -128,7 +154,7 @@ fn tombstones(
         return Ok(None);
     }
     let index = TombstoneIndex::from_blocks(&blocks);
-    Ok(Some(TombstoneFilter { keys: KeyEncoder::new(schema)?, index }))
+    Ok(Some(RowFilter::Tombstones(KeyEncoder::new(schema)?, index)))
 }
 
 fn live_inputs(
@@ -177,7 +203,7 @@ impl Sink for Output<'_> {
 pub(crate) struct Rewrite<'a, S> {
     plan: &'a FileRecord,
     cutoff: LogIndex,
-    tombstones: Option<TombstoneFilter>,
+    filter: Option<RowFilter<'a>>,
     pub(crate) output: S,
     pub(crate) rows_in: Sums,
     pub(crate) hidden: Sums,
@@ -187,11 +213,11 @@ impl<'a, S: Sink> Rewrite<'a, S> {
     fn new(
         plan: &'a FileRecord,
         cutoff: LogIndex,
-        tombstones: Option<TombstoneFilter>,
+        filter: Option<RowFilter<'a>>,
         output: S,
     ) -> Self {
         let (rows_in, hidden) = (Sums::default(), Sums::default());
-        Self { plan, cutoff, tombstones, output, rows_in, hidden }
+        Self { plan, cutoff, filter, output, rows_in, hidden }
     }
 
     /// Copies the visible rows of one input. What the input held is known from the log, so its rows are hashed
@@ -210,7 +236,7 @@ impl<'a, S: Sink> Rewrite<'a, S> {
         let unreadable = |source| parquet(record, source);
         for group in alluvium_parquet::row_groups(&bytes).map_err(unreadable)? {
             let can_copy = !is_adapted && self.output.can_copy(&group);
-            if can_copy && self.tombstones.is_none() {
+            if can_copy && self.filter.is_none() {
                 if is_stopping() {
                     return Err(Error::Stopped);
                 }
@@ -259,10 +285,8 @@ impl<'a, S: Sink> Rewrite<'a, S> {
         unchanged: &mut Option<Vec<RecordBatch>>,
     ) -> Result<(), Error> {
         let rows = &batch;
-        let hidden = match &self.tombstones {
-            Some(folded) => {
-                folded.index.resolve_after(&folded.keys, rows, folded_to, self.cutoff)?
-            }
+        let hidden = match &self.filter {
+            Some(filter) => filter.positions(rows, folded_to, self.cutoff)?,
             None => RoaringBitmap::new(),
         };
         if hidden.is_empty() {

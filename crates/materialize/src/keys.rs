@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use alluvium_parquet::Projection;
 use alluvium_parquet::stats::StatsCollector;
 use alluvium_rows::{INDEX_COLUMN, KeyEncoder};
-use alluvium_state_machine::catalog;
+use alluvium_state_machine::catalog::RowSelector;
 use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{
     Attested, ColumnStats, FieldId, KeyValue, LogIndex, Schema, StatValue, encode_key,
 };
-use arrow::array::{AsArray as _, RecordBatch};
-use arrow::datatypes::UInt64Type;
+use arrow::array::RecordBatch;
 use bytes::Bytes;
 
 use crate::context::{FileContext, yield_now};
 use crate::error::Error;
 use crate::projection::attested;
 use crate::publish::{column_stats, parquet, read_attested};
+use crate::tombstones::row_indexes;
 
 /// Returns the bounds of the keys in a delta's rows, which have `schema`: whoever keeps the rows need not look through them for
 /// a key that is none of theirs.
@@ -80,33 +80,46 @@ fn encoded(bound: &StatValue) -> Option<Vec<u8>> {
     Some(key)
 }
 
-/// Reads an attested file, and counts the rows whose encoded keys match, by their index.
+/// Passes some columns of an attested file, and its index column, to `visit`.
+///
+/// # Errors
+/// If the file is missing or corrupt, or what `visit` returns.
+pub async fn scan_file(
+    context: &FileContext,
+    record: &FileRecord,
+    columns: &[String],
+    visit: &mut (dyn FnMut(&RecordBatch) -> Result<(), alluvium_rows::Error> + Send),
+) -> Result<(), Error> {
+    let wanted = columns.iter().cloned().chain([INDEX_COLUMN.to_owned()]).collect();
+    let bytes = read_attested(context, record, attested(record)).await?;
+    let batches = alluvium_parquet::open(bytes, &Projection::Columns(wanted));
+    for batch in batches.map_err(|source| parquet(record, source))? {
+        visit(&batch.map_err(|source| parquet(record, source))?)?;
+        yield_now().await;
+    }
+    Ok(())
+}
+
+/// Reads an attested file, and counts the rows that a selector of its schema matches, by their
+/// index.
 ///
 /// # Errors
 /// If the file is missing or corrupt.
 pub async fn count_keys(
     context: &FileContext,
     record: &FileRecord,
-    matches: &(dyn Fn(&[u8]) -> bool + Sync),
+    selector: &RowSelector<'_>,
 ) -> Result<BTreeMap<LogIndex, u64>, Error> {
-    let (view, key) = (context.view.as_ref(), context.key());
-    let schema = catalog::schema(view, key, record.schema_version, LogIndex::MAX)?;
-    let (encoder, mut counts) = (KeyEncoder::new(&schema)?, BTreeMap::new());
-    let wanted = schema.key_columns.iter().cloned().chain([INDEX_COLUMN.to_owned()]).collect();
-    let bytes = read_attested(context, record, attested(record)).await?;
-    let batches = alluvium_parquet::open(bytes, &Projection::Columns(wanted));
-    for batch in batches.map_err(|source| parquet(record, source))? {
-        let batch = batch.map_err(|source| parquet(record, source))?;
-        let indexes = batch.column_by_name(INDEX_COLUMN).expect("it was projected");
-        let indexes = indexes.as_primitive::<UInt64Type>();
-        encoder.encode_rows(&batch, |row, key| {
-            if matches(key) {
-                *counts.entry(LogIndex(indexes.value(row))).or_default() += 1;
+    let (encoder, mut counts) = (KeyEncoder::new(&selector.schema)?, BTreeMap::new());
+    let mut count = |batch: &RecordBatch| {
+        let indexes = row_indexes(batch)?;
+        encoder.encode_present_rows(batch, |row, key| {
+            if selector.matches(key) {
+                *counts.entry(LogIndex(indexes[row])).or_default() += 1;
             }
-            Ok(())
-        })?;
-        yield_now().await;
-    }
+        })
+    };
+    scan_file(context, record, &selector.schema.key_columns, &mut count).await?;
     Ok(counts)
 }
 
@@ -123,12 +136,9 @@ pub fn has_key_before(
     let wanted = schema.key_columns.iter().cloned().chain([INDEX_COLUMN.to_owned()]).collect();
     for batch in alluvium_parquet::open(file, &Projection::Columns(wanted)).ok()? {
         let batch = batch.ok()?;
-        let indexes = batch.column_by_name(INDEX_COLUMN)?.as_primitive_opt::<UInt64Type>()?;
-        let search = |row, key: &[u8]| {
-            is_found |= indexes.value(row) < index.0 && matches(key);
-            Ok(())
-        };
-        encoder.encode_rows(&batch, search).ok()?;
+        let indexes = row_indexes(&batch).ok()?;
+        let search = |row, key: &[u8]| is_found |= indexes[row] < index.0 && matches(key);
+        encoder.encode_present_rows(&batch, search).ok()?;
     }
     Some(is_found)
 }

@@ -47,11 +47,11 @@ pub use delta_lake::{
 };
 pub use deltas::read_delta;
 pub use error::{Error, LogError, Sums};
-pub use keys::{KeyBounds, count_keys, has_key_before, key_stats};
+pub use keys::{KeyBounds, count_keys, has_key_before, key_stats, scan_file};
 pub use projection::HiddenRows;
 pub use scrub::{ScrubReport, check_file, scrub};
 pub use seal::seal;
 pub use slice::{SortCache, write_slice};
 pub use sweep::{leave, sweep};
-pub use tombstones::TombstoneIndex;
+pub use tombstones::{TombstoneIndex, row_indexes};
 pub use verify::{Damage, DatasetReport, verify_dataset};

@@ -158,10 +158,7 @@ impl TombstoneIndex {
         if self.is_empty() {
             return Ok(hidden);
         }
-        let missing = || RowsError::Missing { column: INDEX_COLUMN.to_owned() };
-        let column = batch.column_by_name(INDEX_COLUMN);
-        let column = column.filter(|column| *column.data_type() == DataType::UInt64);
-        let indexes = column.ok_or_else(missing)?.as_primitive::<UInt64Type>().values();
+        let indexes = row_indexes(batch)?;
         keys.encode_rows(batch, |row, key| {
             if self.hidden(key, LogIndex(indexes[row]).max(folded_to), at) {
                 hidden.insert(u32::try_from(row).expect("a batch has fewer than 2^32 rows"));
@@ -192,6 +189,17 @@ impl TombstoneIndex {
             + self.keys.capacity()
             + later
     }
+}
+
+/// Returns the log index of each row of a data file or a delta.
+///
+/// # Errors
+/// If the batch lacks the index column.
+pub fn row_indexes(batch: &RecordBatch) -> Result<&[u64], RowsError> {
+    let missing = || RowsError::Missing { column: INDEX_COLUMN.to_owned() };
+    let column = batch.column_by_name(INDEX_COLUMN);
+    let column = column.filter(|column| *column.data_type() == DataType::UInt64);
+    Ok(column.ok_or_else(missing)?.as_primitive::<UInt64Type>().values())
 }
 
 impl Entry {

@@ -15,7 +15,8 @@ use arrow::array::{
     Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Decimal128Array, FixedSizeBinaryArray,
     Int64Array, RecordBatch, StringArray, UInt64Array,
 };
-use arrow::compute::cast;
+use arrow::buffer::NullBuffer;
+use arrow::compute::{cast, filter_record_batch};
 use arrow::datatypes::DataType;
 
 use crate::Error;
@@ -94,6 +95,32 @@ impl KeyEncoder {
             f(row, &key)?;
         }
         Ok(())
+    }
+
+    /// As [`KeyEncoder::encode_rows`], and skips the rows with a NULL in a key column. An erasure
+    /// also reads columns that became the key only later.
+    ///
+    /// # Errors
+    /// [`Error::Missing`] or [`Error::Type`] for the first bad key column.
+    pub fn encode_present_rows(
+        &self,
+        batch: &RecordBatch,
+        mut f: impl FnMut(usize, &[u8]),
+    ) -> Result<(), Error> {
+        let schema = batch.schema();
+        let places = self.columns.iter().filter_map(|field| schema.index_of(&field.name).ok());
+        let mut keys = batch.project(&Vec::from_iter(places))?;
+        let masks = keys.columns().iter().map(|column| column.nulls());
+        let present =
+            masks.fold(None::<NullBuffer>, |all, own| NullBuffer::union(all.as_ref(), own));
+        let rows = present.as_ref().map(|it| Vec::from_iter(it.valid_indices()));
+        if let Some(present) = present {
+            keys = filter_record_batch(&keys, &BooleanArray::from(present.into_inner()))?;
+        }
+        self.encode_rows(&keys, |row, key| {
+            f(rows.as_ref().map_or(row, |rows| rows[row]), key);
+            Ok(())
+        })
     }
 
     /// Returns the distinct keys of a batch, as a tombstone wants them.

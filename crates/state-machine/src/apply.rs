@@ -128,7 +128,9 @@ pub fn payload_hash(command: &Command, body: &[u8]) -> u128 {
         );
     }
     if let Command::Erasure(
-        ErasureChange::Begin { dataset, .. } | ErasureChange::BeginAcrossRenames { dataset, .. },
+        ErasureChange::Begin { dataset, .. }
+        | ErasureChange::BeginAcrossRenames { dataset, .. }
+        | ErasureChange::BeginWithTargets { dataset, .. },
     ) = *command
     {
         return hash_of(&Command::Erasure(ErasureChange::Begin { dataset, salt: [0; 32] }), body);

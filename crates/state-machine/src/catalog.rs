@@ -29,6 +29,7 @@ mod definition_history;
 mod definitions;
 mod dependencies;
 mod erasure;
+mod erasure_keys;
 mod erasure_scope;
 mod file_list;
 mod history;
@@ -41,6 +42,7 @@ mod names;
 mod namespace_identity;
 mod privileges;
 mod results;
+mod schema_history;
 mod search;
 mod storage;
 
@@ -71,7 +73,8 @@ pub use erasure::{
     awaits_erasure, backup_locations, erased_files, erasure, erasure_hashes, erasure_keys,
     erasure_queue, erasures, families, rewritten_at, unpruned, unreached,
 };
-pub use erasure_scope::{ErasureScope, erasure_roots};
+pub use erasure_keys::{ErasedKeys, RowSelector, locate};
+pub use erasure_scope::{ErasureScope, erasure_roots, namesakes};
 pub use file_list::{FileList, file_list};
 pub use history::{change_times, holding_tag, index_at_time, tag, tags};
 pub(crate) use identity::bearers_at;
@@ -91,6 +94,7 @@ pub use namespace_identity::{NamespaceId, is_granted, undrop_fault};
 pub(crate) use namespace_identity::{namespace_id, namespace_id_key};
 pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use results::session_result;
+pub use schema_history::{SchemaEntry, SchemaHistory, encode_alike};
 pub use search::{
     active_profile, all_indexes, index_named, indexes, profile_options, profiles, trials, tuning,
     usable_indexes,

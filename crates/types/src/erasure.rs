@@ -1,10 +1,10 @@
 //! The commands of an erasure, which removes the rows of some keys from all history (ADR 0060).
-//! They need entry format 12, and [`ErasureChange::BeginAcrossRenames`] needs 14.
+//! They need entry format 12, [`ErasureChange::BeginAcrossRenames`] needs 14, and those after it 15.
 
 use bincode::{Decode, Encode};
 
 use crate::codec::{CLONE_FORMAT, DEPENDENCY_FORMAT, IDENTITY_FORMAT};
-use crate::{DatasetKey, FileId, LogIndex, NodeId};
+use crate::{DatasetKey, Field, FileId, LogIndex, NodeId};
 
 /// One step of an erasure. An erasure is named by the index of the entry that begins it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -76,6 +76,40 @@ pub enum ErasureChange {
         /// Their descriptions.
         places: Vec<String>,
     },
+    /// As [`ErasureChange::Begin`], for the families and rows that the proposer has found.
+    BeginWithTargets {
+        /// The table.
+        dataset: DatasetKey,
+        /// The key of the hashes that stand for the keys afterwards.
+        salt: [u8; 32],
+        /// The index at which the proposer read the tables.
+        seen: LogIndex,
+        /// The rows to erase.
+        targets: Vec<ErasureTarget>,
+    },
+}
+
+/// The rows to erase from those schema versions of a family of tables that identify rows by some
+/// columns (ADR 0086).
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct ErasureTarget {
+    /// The root of the family.
+    pub root: DatasetKey,
+    /// The columns, each under its first name.
+    pub columns: Vec<Field>,
+    /// Whether they are those of the request, in any types. Versions without a key use them too.
+    pub has_requested_columns: bool,
+    /// Their encoded values in the rows to erase; `None` for the keys of the request.
+    pub keys: Option<Vec<Vec<u8>>>,
+}
+
+impl ErasureTarget {
+    /// Returns the target for the keys of the request.
+    #[must_use]
+    pub fn new(root: DatasetKey, columns: Vec<Field>) -> Self {
+        Self { root, columns, has_requested_columns: true, keys: None }
+    }
 }
 
 impl ErasureChange {
@@ -89,14 +123,17 @@ impl ErasureChange {
             | Self::Check { .. }
             | Self::NoteBackups { .. } => CLONE_FORMAT,
             Self::BeginAcrossRenames { .. } => IDENTITY_FORMAT,
-            Self::NoteUnreached { .. } => DEPENDENCY_FORMAT,
+            Self::NoteUnreached { .. } | Self::BeginWithTargets { .. } => DEPENDENCY_FORMAT,
         }
     }
 
     /// Returns whether it begins an erasure.
     #[must_use]
     pub fn is_begin(&self) -> bool {
-        matches!(self, Self::Begin { .. } | Self::BeginAcrossRenames { .. })
+        matches!(
+            self,
+            Self::Begin { .. } | Self::BeginAcrossRenames { .. } | Self::BeginWithTargets { .. }
+        )
     }
 
     /// Returns the table that it names.
@@ -105,6 +142,7 @@ impl ErasureChange {
         match self {
             Self::Begin { dataset, .. }
             | Self::BeginAcrossRenames { dataset, .. }
+            | Self::BeginWithTargets { dataset, .. }
             | Self::Rewrite { dataset, .. } => Some(*dataset),
             Self::Confirm { .. }
             | Self::Advance { .. }

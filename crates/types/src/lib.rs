@@ -66,7 +66,7 @@ pub use definition::{
     ViewSource, is_schema_name,
 };
 pub use dialect::{Dialect, declared_length};
-pub use erasure::ErasureChange;
+pub use erasure::{ErasureChange, ErasureTarget};
 pub use error::Error;
 pub use follow::{
     ColumnRevision, ConnectorName, FollowChange, ListDigest, LogWitness, SchemaConnector,

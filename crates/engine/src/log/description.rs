@@ -385,9 +385,9 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
 
 fn erasure_change(change: &ErasureChange) -> String {
     match change {
-        ErasureChange::Begin { .. } | ErasureChange::BeginAcrossRenames { .. } => {
-            "erase keys".to_owned()
-        }
+        ErasureChange::Begin { .. }
+        | ErasureChange::BeginAcrossRenames { .. }
+        | ErasureChange::BeginWithTargets { .. } => "erase keys".to_owned(),
         ErasureChange::Rewrite { erasure, file, .. } => {
             format!("erasure {erasure}: rewrite file {file}")
         }

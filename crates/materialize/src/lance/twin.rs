@@ -112,10 +112,7 @@ pub async fn count_twin_keys(
     let mut reader = table.read_twin(twin, to_arrow(schema)).await?;
     while let Some(batch) = reader.next().await? {
         rows += batch.num_rows() as u64;
-        encoder.encode_rows(&batch, |_, key| {
-            matching += u64::from(matches(key));
-            Ok(())
-        })?;
+        encoder.encode_present_rows(&batch, |_, key| matching += u64::from(matches(key)))?;
         yield_now().await;
     }
     Ok((rows, matching))

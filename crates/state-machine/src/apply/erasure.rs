@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 
 use alluvium_types::limits::ERASURE_KEYS_MAX;
 use alluvium_types::{
-    CatalogFault, DatasetKey, ErasureChange, LogIndex, NodeId, Outcome, Rejection, Schema,
+    CatalogFault, DatasetKey, ErasureChange, ErasureTarget, KeyBlock, KeyBlockBuilder, LogIndex,
+    NodeId, Outcome, Rejection, Schema,
 };
 use bytes::Bytes;
 
 use super::draft::{Draft, Stop};
 use super::{attest, history, seal, tombstone, upload, upsert};
-use crate::catalog::ErasureScope;
+use crate::catalog::{ErasedKeys, ErasureScope, SchemaHistory};
 use crate::record::{
     DatasetRecord, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage, FileState,
 };
@@ -20,6 +21,15 @@ use crate::{Key, Table, catalog};
 mod redact;
 pub(super) mod rewrite;
 
+/// Which rows the entry that begins an erasure covers.
+#[derive(Debug, Clone, Copy)]
+enum Coverage<'a> {
+    /// Those with its keys, in the tables that a rule finds.
+    Rule(ErasureScope),
+    /// Those that its proposer has found at an index.
+    Targets(&'a [ErasureTarget], LogIndex),
+}
+
 pub(super) fn apply(
     draft: &mut Draft<'_>,
     change: &ErasureChange,
@@ -27,10 +37,23 @@ pub(super) fn apply(
 ) -> Result<Outcome, Stop> {
     match change {
         ErasureChange::Begin { dataset, salt } => {
-            return begin(draft, (*dataset, ErasureScope::PresentName), *salt, body);
+            return begin(
+                draft,
+                (*dataset, Coverage::Rule(ErasureScope::PresentName)),
+                *salt,
+                body,
+            );
         }
         ErasureChange::BeginAcrossRenames { dataset, salt } => {
-            return begin(draft, (*dataset, ErasureScope::AcrossRenames), *salt, body);
+            return begin(
+                draft,
+                (*dataset, Coverage::Rule(ErasureScope::AcrossRenames)),
+                *salt,
+                body,
+            );
+        }
+        ErasureChange::BeginWithTargets { dataset, salt, seen, targets } => {
+            return begin(draft, (*dataset, Coverage::Targets(targets, *seen)), *salt, body);
         }
         ErasureChange::Rewrite { erasure, dataset, file, generation, rows } => {
             found(draft, *erasure, |it| it.stage == ErasureStage::Rewriting)?;
@@ -79,7 +102,7 @@ fn found(
 
 fn begin(
     draft: &mut Draft<'_>,
-    (dataset, scope): (DatasetKey, ErasureScope),
+    (dataset, coverage): (DatasetKey, Coverage<'_>),
     salt: [u8; 32],
     body: &Bytes,
 ) -> Result<Outcome, Stop> {
@@ -92,8 +115,13 @@ fn begin(
     let key = catalog::schema(draft.view(), dataset, named.schema_version, LogIndex::MAX)?;
     let root = catalog::root_of(draft.view(), dataset)?;
     let key = (root, key);
+    let (roots, targets) = match coverage {
+        Coverage::Rule(scope) => (catalog::erasure_roots(draft.view(), &named, scope)?, None),
+        Coverage::Targets(targets, _) => (roots_of(draft, root, targets)?, Some(targets.to_vec())),
+    };
+    let erased = ErasedKeys::new(targets.clone(), &keys);
     let record = ErasureRecord {
-        roots: catalog::erasure_roots(draft.view(), &named, scope)?,
+        roots,
         table: named.name,
         actor: draft.actor.to_owned(),
         requested_at_ms: draft.now_ms,
@@ -112,25 +140,101 @@ fn begin(
             // It was only reserved, and has gone with its upload.
             continue;
         }
-        check_same_key(draft, &table, &key)?;
-        super::locks::forget_rows(draft, table.dataset)?;
-        // Also in a dropped table: every later compaction must leave the rows out.
-        upsert::put_blocks(draft, &table, vec![body.to_vec()]);
-        if !table.dropped {
-            let mut counters = catalog::counters(draft.view(), table.dataset)?;
-            counters.changed_at = id;
-            counters.keys_hidden = counters.keys_hidden.saturating_add(keys.len().into());
-            draft.put_small(Table::Counters, Key::dataset(table.dataset), &counters);
-            history::record_change(draft, table.dataset)?;
-            attest::abandon_compactions(draft, &table)?;
-            seal::plan(draft, &table)?;
-        }
+        let block = match coverage {
+            Coverage::Rule(_) => {
+                check_same_key(draft, &table, &key).map(|()| Some(keys.clone()))?
+            }
+            Coverage::Targets(_, seen) => present_keys(draft, &table, &erased, seen)?,
+        };
+        delete(draft, &table, block.as_ref())?;
+    }
+    if let Some(targets) = targets {
+        put_targets(draft, &record, targets)?;
     }
     let hashes = keys.iter().flat_map(|key| record.hash(key)).collect();
     draft.put_bytes(Table::ErasurePart, Key::erasure_part(id, ErasurePart::Hashes), hashes);
     draft.put_bytes(Table::ErasurePart, Key::erasure_part(id, ErasurePart::Keys), body.to_vec());
     enter(draft, id, record, ErasureStage::Rewriting)?;
     Ok(Outcome::Tombstoned { keys: keys.len().into() })
+}
+
+fn roots_of(
+    draft: &Draft<'_>,
+    named: DatasetKey,
+    targets: &[ErasureTarget],
+) -> Result<Vec<DatasetKey>, Stop> {
+    let roots = BTreeSet::from_iter(targets.iter().map(|target| target.root));
+    match roots.contains(&named) {
+        true => Ok(roots.into_iter().collect()),
+        false => Err(draft.illegal("an erasure must cover the table that it names")),
+    }
+}
+
+/// Returns the erased keys under a table's present key. Rejects the entry if the table has changed
+/// in a way that could have changed them since `seen`.
+fn present_keys(
+    draft: &Draft<'_>,
+    table: &DatasetRecord,
+    erased: &ErasedKeys,
+    seen: LogIndex,
+) -> Result<Option<KeyBlock>, Stop> {
+    let history = SchemaHistory::of(draft.view(), table)?;
+    let present = history.present();
+    let selector = erased.select(&history, &present.schema);
+    let selector = selector.filter(|_| !present.schema.key_columns.is_empty());
+    let actual = match (selector.as_ref().is_some_and(|it| it.is_requested), table.dropped) {
+        (true, _) => present.since,
+        (false, true) => table.floor,
+        (false, false) => catalog::counters(draft.view(), table.dataset)?.changed_at,
+    };
+    if seen < actual {
+        return Err(Rejection::ExpectedIndex { expected: seen, actual }.into());
+    }
+    let block = selector.map(|it| block_of(it.keys.iter().map(Vec::as_slice))).transpose();
+    block.map_err(|error| draft.illegal_value(&error))
+}
+
+fn block_of<'a>(keys: impl Iterator<Item = &'a [u8]>) -> Result<KeyBlock, alluvium_types::Error> {
+    let mut block = KeyBlockBuilder::default();
+    for key in keys {
+        block.push(key.to_vec(), 0)?;
+    }
+    block.build_set()
+}
+
+/// Hides the rows of some keys, and has all earlier rows sealed.
+fn delete(
+    draft: &mut Draft<'_>,
+    table: &DatasetRecord,
+    keys: Option<&KeyBlock>,
+) -> Result<(), Stop> {
+    super::locks::forget_rows(draft, table.dataset)?;
+    // Also in a dropped table: every later compaction must leave the rows out.
+    upsert::put_blocks(draft, table, Vec::from_iter(keys.map(|it| it.as_bytes().to_vec())));
+    if !table.dropped {
+        let mut counters = catalog::counters(draft.view(), table.dataset)?;
+        counters.changed_at = draft.index;
+        counters.keys_hidden =
+            counters.keys_hidden.saturating_add(keys.map_or(0, KeyBlock::len).into());
+        draft.put_small(Table::Counters, Key::dataset(table.dataset), &counters);
+        history::record_change(draft, table.dataset)?;
+        attest::abandon_compactions(draft, table)?;
+        seal::plan(draft, table)?;
+    }
+    Ok(())
+}
+
+fn put_targets(
+    draft: &mut Draft<'_>,
+    record: &ErasureRecord,
+    mut targets: Vec<ErasureTarget>,
+) -> Result<(), Stop> {
+    let id = draft.index;
+    draft.put(Table::ErasurePart, Key::erasure_part(id, ErasurePart::Targets), &targets)?;
+    for key in targets.iter_mut().flat_map(|target| target.keys.iter_mut().flatten()) {
+        *key = record.hash(key).to_vec();
+    }
+    draft.put(Table::ErasurePart, Key::erasure_part(id, ErasurePart::HashedTargets), &targets)
 }
 
 /// Refuses to erase from a table that has, or had, rows under another key: they would not be found.
@@ -238,6 +342,24 @@ pub(super) fn check_none_since(
         true => Err(Rejection::Catalog(CatalogFault::Erasing(name.to_string())).into()),
         false => Ok(()),
     }
+}
+
+/// Keeps a table without a key in the trash until an erasure has rewritten its files: no tombstone
+/// hides the erased rows there.
+pub(super) fn admit_undrop(draft: &Draft<'_>, table: &DatasetRecord) -> Result<(), Stop> {
+    let view = draft.view();
+    let schema = catalog::schema(view, table.dataset, table.schema_version, LogIndex::MAX)?;
+    let root = catalog::root_of(view, table.dataset)?;
+    for (id, record) in catalog::erasure_queue(view)? {
+        if schema.key_columns.is_empty()
+            && record.stage == ErasureStage::Rewriting
+            && record.roots.contains(&root)
+            && ErasedKeys::of(view, id)?.is_some_and(|keys| keys.has_targets())
+        {
+            return Err(Rejection::Catalog(CatalogFault::Erasing(table.name.to_string())).into());
+        }
+    }
+    Ok(())
 }
 
 /// Keeps a new clone from carrying erased rows or keys past an erasure of its family.

@@ -54,6 +54,7 @@ pub(super) fn trash(
 pub(super) fn undrop(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outcome, Stop> {
     let (table, trashed) = take(draft, dataset, None)?;
     clone::check_free(draft, None, &table.name)?;
+    super::erasure::admit_undrop(draft, &table)?;
     if DEPENDENCY_FORMAT <= catalog::format(draft.view())?
         && let Some(fault) = catalog::undrop_fault(draft.view(), &table, &trashed)?
     {

@@ -1,4 +1,6 @@
-//! The tables that an erasure covers (ADR 0060). Apply uses these rules, so they never change.
+//! The tables that an erasure covers below entry format 15 (ADR 0060). Apply uses these rules, so
+//! they never change. They ignore that a key can be replaced, so the proposer compares their result
+//! with its own (ADR 0086).
 
 use std::collections::BTreeSet;
 
@@ -29,20 +31,15 @@ pub fn erasure_roots(
     scope: ErasureScope,
 ) -> Result<Vec<DatasetKey>, ViewError> {
     let (wanted, mut roots) = (KeyColumns::of(view, named)?, BTreeSet::new());
-    let (holders, id) = (holders_of(view, &named.name)?, DatasetId::of(&named.name));
+    let holders = holders_of(view, &named.name)?;
     for table in stored(view)? {
         let root = root_of(view, table.dataset)?;
         let is_covered = match scope {
             ErasureScope::PresentName => {
                 table.name == named.name && KeyColumns::of(view, &table)?.types == wanted.types
             }
-            // The id tells the first name, even if the entry that created the table renamed it.
             ErasureScope::AcrossRenames => {
-                let former = Key::former_name(named.name.as_str().as_bytes(), root);
-                (table.name == named.name
-                    || table.dataset.id == id
-                    || holders.contains(&table.dataset)
-                    || view.get(Table::FormerName, &former)?.is_some())
+                had_name(view, &table, &named.name, &holders)?
                     && KeyColumns::of(view, &table)?.matches(&wanted)
             }
         };
@@ -51,6 +48,34 @@ pub fn erasure_roots(
         }
     }
     Ok(roots.into_iter().collect())
+}
+
+/// Returns the tables that ever had a name, and are not purged.
+///
+/// # Errors
+/// A local fault.
+pub fn namesakes(view: &dyn View, name: &DatasetName) -> Result<Vec<DatasetRecord>, ViewError> {
+    let (holders, mut found) = (holders_of(view, name)?, Vec::new());
+    for table in stored(view)? {
+        if had_name(view, &table, name, &holders)? {
+            found.push(table);
+        }
+    }
+    Ok(found)
+}
+
+fn had_name(
+    view: &dyn View,
+    table: &DatasetRecord,
+    name: &DatasetName,
+    holders: &BTreeSet<DatasetKey>,
+) -> Result<bool, ViewError> {
+    let former = Key::former_name(name.as_str().as_bytes(), root_of(view, table.dataset)?);
+    // The id tells the first name, even if the entry that created the table renamed it.
+    Ok(table.name == *name
+        || table.dataset.id == DatasetId::of(name)
+        || holders.contains(&table.dataset)
+        || view.get(Table::FormerName, &former)?.is_some())
 }
 
 /// Returns the tables that ever had a name on any branch.
@@ -62,7 +87,7 @@ fn holders_of(view: &dyn View, name: &DatasetName) -> Result<BTreeSet<DatasetKey
     Ok(holders)
 }
 
-/// The key of a table. Its columns can be renamed and widened, but not replaced.
+/// The keys that a table has had, taken as one.
 struct KeyColumns {
     /// Their names in each version of the schema.
     names: BTreeSet<Vec<String>>,

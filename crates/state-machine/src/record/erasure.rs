@@ -73,6 +73,10 @@ pub enum ErasurePart {
     Hashes = 1,
     /// An [`ErasedFile`] for each object.
     Files = 2,
+    /// Its [`alluvium_types::ErasureTarget`]s, if it has any, until the metadata is redacted.
+    Targets = 3,
+    /// The same, with the [`ErasureRecord::hash`] in place of each key.
+    HashedTargets = 4,
     /// The descriptions of the places that it could not reach.
     Unreached = 6,
 }

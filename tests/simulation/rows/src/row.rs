@@ -159,4 +159,19 @@ impl KeyEncoder {
         }
         Ok(())
     }
+
+    /// As [`KeyEncoder::encode_rows`]: no simulated key is NULL.
+    ///
+    /// # Errors
+    /// [`Error::Truncated`].
+    pub fn encode_present_rows(
+        &self,
+        rows: &RecordBatch,
+        mut f: impl FnMut(usize, &[u8]),
+    ) -> Result<(), Error> {
+        self.encode_rows(rows, |place, key| {
+            f(place, key);
+            Ok(())
+        })
+    }
 }
