@@ -535,13 +535,16 @@ async fn joins_that_cannot_be_are_refused_in_words_and_leave_nothing_behind() {
     assert!(taken.contains("node ID 1 is already used"), "{taken}");
     let nonsense = refused("no address at all", None).await;
     assert!(nonsense.contains("invalid peer address"), "{nonsense}");
-    // A directory of another cluster stays what it is, whatever it is told to join.
+    // A directory of another cluster is refused, and stays what it is.
     let other = Machine::new();
     let config = other.config(free_address(), &[&address]);
     let alone = Node::open(other.config(free_address(), &[])).await.expect("founds another one");
     let cluster = alone.status().await.expect("status").cluster_id;
     alone.shutdown().await.expect("stops");
-    let still = Node::open(config).await.expect("opens");
+    let foreign = Node::open(config).await.expect_err("refused").to_string();
+    assert!(foreign.contains("the data directory belongs to cluster"), "{foreign}");
+    let unreachable = other.config(free_address(), &["127.0.0.1:1"]);
+    let still = Node::open(unreachable).await.expect("opens");
     assert_eq!(still.status().await.expect("status").cluster_id, cluster);
     assert_eq!(first.members().len(), 1, "nobody joined");
     for node in [still, first] {
