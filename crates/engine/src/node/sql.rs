@@ -78,13 +78,23 @@ impl Node {
     /// Parses text values into rows of the table of a `COPY`. Other columns get their defaults.
     ///
     /// # Errors
-    /// As [`Intake::rows`], or if a default cannot be evaluated.
+    /// As [`Intake::rows`], or if the defaults cannot be evaluated or take more than 256 MiB.
     pub async fn copied_rows(
         &self,
         intake: &Intake,
         texts: &RecordBatch,
     ) -> Result<RecordBatch, Error> {
         self.executor().complete_rows(intake, texts).await
+    }
+
+    /// As [`Self::copied_rows`], in slices that bound the memory of large defaults.
+    #[must_use]
+    pub fn copied_batches(
+        &self,
+        intake: &Intake,
+        texts: RecordBatch,
+    ) -> BoxStream<'static, Result<RecordBatch, Error>> {
+        intake.complete(&self.executor().tables, texts)
     }
 
     /// Reads a result to its end, so that its rows outlive the query's timeout, slot and data

@@ -89,6 +89,10 @@ impl Embed {
 
     fn text_array(&self, batch: &RecordBatch) -> Result<StringArray, Error> {
         let name = columns::text_column(batch.schema_ref(), Some(&self.text_column), |_| false)?;
+        if batch.column_by_name(&alluvium_rows::omitted::mask_name(name)).is_some() {
+            // The default would be stored without its vector.
+            return Err(alluvium_rows::Error::Missing { column: name.to_string() }.into());
+        }
         let texts = arrow::compute::cast(&batch[name], &DataType::Utf8);
         Ok(texts.map_err(alluvium_rows::Error::from)?.as_string::<i32>().clone())
     }
@@ -130,7 +134,11 @@ impl Searcher {
             input.fields.retain(|field| {
                 !defaulted.contains(&field.name) || batch.column_by_name(&field.name).is_some()
             });
-            alluvium_rows::conform(batch, &input).map_err(|error| error.moved_by(rows_before))?;
+            let (batch, masks) = alluvium_rows::omitted::split(batch.clone());
+            for field in &mut input.fields {
+                field.nullable |= masks.iter().any(|it| it.0 == field.name);
+            }
+            alluvium_rows::conform(&batch, &input).map_err(|error| error.moved_by(rows_before))?;
             rows_before += batch.num_rows();
         }
         let mut embedded = Vec::new();

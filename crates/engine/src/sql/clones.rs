@@ -22,6 +22,7 @@ use crate::sql::query::SqlExecutor;
 use crate::tables::write::WriteSet;
 use crate::tables::write::activity::Activity;
 use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::row_check::Checked;
 use crate::tables::write::table_write::TableWrite;
 
 impl SqlExecutor {
@@ -179,10 +180,10 @@ impl SqlExecutor {
         );
         table.is_altered = true;
         while let Some(batch) = rows.next().await {
-            table.changes.rows.push(alluvium_rows::conform(&batch?, &table.target.schema)?);
-            self.tables.spill(&mut table.changes.rows).await?;
+            let rows = alluvium_rows::conform(&batch?, &table.target.schema)?;
+            table.add(&self.tables, Checked::stored(rows.into())).await?;
         }
-        if table.changes.is_empty() {
+        if table.changes().is_empty() {
             return self.tables.change_catalog(caller, condition, change).await;
         }
         let first_steps =

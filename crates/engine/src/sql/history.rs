@@ -58,6 +58,10 @@ impl SqlExecutor {
             return Err(STALE);
         }
         let arrow = alluvium_rows::to_arrow(&target.schema);
+        let then = alluvium_state_machine::catalog::definition(self.cx.view(), schema.0, *at)?;
+        if then.is_some_and(|then| then.schema.has_key_of(&target.schema)) {
+            loader.keep_keys();
+        }
         let mut output = self.sql(rows, SqlOptions::default()).await?;
         while let Some(batch) = output.next().await {
             Box::pin(loader.push(placed(&batch?, columns, &arrow, &self.mode()?)?)).await?;

@@ -4,20 +4,24 @@
 use alluvium_query::SqlMode;
 use std::sync::Arc;
 
-use alluvium_query::{Change, Defaults, NewRows, Pending};
-use alluvium_rows::vector;
+use alluvium_query::{Change, NewRows, Pending};
+use alluvium_rows::{slice_bytes, vector};
 use alluvium_state_machine::{Previewed, View};
 use alluvium_types::TEMPORARY_SCHEMA;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::compute::concat_batches;
 use arrow::datatypes::{Field, SchemaRef};
+use futures::StreamExt as _;
 use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
 
 use crate::api::Caller;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::query::SqlExecutor;
 use crate::sql::transaction::Isolation;
-use crate::tables::defaults::assigned;
+use crate::tables::ddl::Tables;
+use crate::tables::defaults::{COMPUTED_BYTES_MAX, SizedDefaults, assigned, for_defaults};
 
 /// The target table and columns of a `COPY`.
 #[derive(Debug, Clone)]
@@ -25,7 +29,7 @@ pub struct Intake {
     name: String,
     columns: Vec<String>,
     schema: SchemaRef,
-    defaults: Defaults,
+    defaults: SizedDefaults,
     mode: SqlMode,
     /// What they are evaluated with.
     seen: Arc<Pending>,
@@ -38,22 +42,19 @@ impl Intake {
         (view, pending): (&dyn View, &Pending),
     ) -> Result<Self, Error> {
         let view = Previewed::new(view, pending.catalog.as_ref());
-        let mut seen = Pending::default();
-        (seen.catalog, seen.counters) = (Arc::clone(&pending.catalog), pending.counters.clone());
-        (seen.now_ms, seen.zone) = (pending.now_ms, pending.zone.clone());
         Ok(Self {
             name: target.record.name.to_string(),
             columns: columns.to_vec(),
             schema: alluvium_rows::to_arrow(&target.schema),
-            defaults: Defaults::of(&view, (target.record.dataset, &target.schema), columns)?,
-            seen: Arc::new(seen),
+            defaults: SizedDefaults::of(&view, target, columns)?,
+            seen: Arc::new(for_defaults(pending)),
             mode: pending.mode(&view)?,
         })
     }
 
     /// Returns whether a retry may get other values from the defaults.
     pub(crate) fn may_vary(&self) -> bool {
-        self.defaults.may_vary()
+        self.defaults.defaults.may_vary()
     }
 
     /// Returns whether the table is temporary. Only a transaction can append to one.
@@ -89,6 +90,45 @@ impl Intake {
     pub fn rows(&self, texts: &RecordBatch) -> Result<RecordBatch, Error> {
         placed(texts, &self.columns, &self.schema, &self.mode)
     }
+
+    /// Returns values for its columns as rows of its table, with the defaults of the other columns.
+    /// Those may be large, so the rows come in slices.
+    pub(crate) fn complete(
+        &self,
+        tables: &Tables,
+        given: RecordBatch,
+    ) -> BoxStream<'static, Result<RecordBatch, Error>> {
+        let start = (self.clone(), tables.clone(), Some(given));
+        let slices = stream::try_unfold(start, |(mut intake, tables, rest)| async move {
+            let Some(rest) = rest else { return Ok::<_, Error>(None) };
+            let all = rest.num_rows();
+            let count = vector::batch_rows(&intake.schema, intake.defaults.rows_max()).min(all);
+            let rows = intake.complete_slice(&tables, &rest.slice(0, count)).await?;
+            let rest = (count < all).then(|| rest.slice(count, all - count));
+            Ok(Some((rows, (intake, tables, rest))))
+        });
+        slices.boxed()
+    }
+
+    async fn complete_slice(
+        &mut self,
+        tables: &Tables,
+        given: &RecordBatch,
+    ) -> Result<RecordBatch, Error> {
+        let Self { columns, schema, defaults, seen, mode, .. } = self;
+        let (found, expected) = (given.num_columns(), columns.len());
+        if found != expected {
+            return Err(StatementFault::ColumnCount { found, expected }.into());
+        }
+        if defaults.defaults.is_empty() || given.num_rows() == 0 {
+            return placed(given, columns, schema, mode);
+        }
+        let mut values = defaults.values(tables, given.num_rows(), seen).await?;
+        values.splice(0..0, columns.iter().cloned().zip(given.columns().iter().cloned()));
+        let all = Vec::from_iter(values.iter().map(|(name, _)| name.clone()));
+        let values = RecordBatch::try_from_iter(values).map_err(alluvium_rows::Error::from)?;
+        placed(&values, &all, schema, mode)
+    }
 }
 
 impl SqlExecutor {
@@ -107,30 +147,27 @@ impl SqlExecutor {
         })
     }
 
-    /// Returns values for the columns of an intake as rows of its table, with the defaults of the
-    /// other columns.
+    /// As [`Intake::complete`], in one batch of limited size.
     pub(crate) async fn complete_rows(
         &self,
         intake: &Intake,
         given: &RecordBatch,
     ) -> Result<RecordBatch, Error> {
-        let Intake { columns, schema, defaults, seen, mode, .. } = intake;
-        let (found, expected) = (given.num_columns(), columns.len());
-        if found != expected {
-            return Err(StatementFault::ColumnCount { found, expected }.into());
+        let limit = slice_bytes(given).saturating_add(COMPUTED_BYTES_MAX);
+        let (mut slices, mut all, mut value) =
+            (intake.complete(&self.tables, given.clone()), Vec::new(), 0);
+        while let Some(rows) = slices.next().await.transpose()? {
+            value += slice_bytes(&rows);
+            if limit < value {
+                return Err(Error::TooLarge {
+                    what: "batch with defaults (in bytes)",
+                    value,
+                    limit,
+                });
+            }
+            all.push(rows);
         }
-        if defaults.is_empty() || given.num_rows() == 0 {
-            return placed(given, columns, schema, mode);
-        }
-        let mut values = self.tables.default_values(defaults, given.num_rows(), seen).await?;
-        values.splice(0..0, columns.iter().cloned().zip(given.columns().iter().cloned()));
-        let all = Vec::from_iter(values.iter().map(|(name, _)| name.clone()));
-        placed(
-            &RecordBatch::try_from_iter(values).map_err(alluvium_rows::Error::from)?,
-            &all,
-            schema,
-            mode,
-        )
+        Ok(concat_batches(all[0].schema_ref(), &all).map_err(alluvium_rows::Error::from)?)
     }
 }
 

@@ -32,9 +32,11 @@ impl SqlExecutor {
             appender.vary();
         }
         while let Some(batch) = output.next().await {
-            let batch = Box::pin(self.complete_rows(&intake, &batch?)).await?;
-            count += batch.num_rows();
-            appender.push(batch).await?;
+            let mut slices = intake.complete(&self.tables, batch?);
+            while let Some(rows) = slices.next().await.transpose()? {
+                count += rows.num_rows();
+                appender.push(rows).await?;
+            }
         }
         match count {
             0 => self

@@ -4,12 +4,15 @@
 use std::sync::Arc;
 
 use alluvium_query::Pending;
-use alluvium_rows::slice_bytes;
+use alluvium_rows::{omitted, slice_bytes};
 use alluvium_state_machine::catalog;
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::limits::BODY_BYTES_MAX;
 use alluvium_types::{LogIndex, Outcome, Rejection, Schema, Share};
+use arrow::buffer::BooleanBuffer;
 use arrow::record_batch::RecordBatch;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
@@ -17,12 +20,14 @@ use crate::log::sessions::sequence_conflict;
 use crate::log::targets::Target;
 use crate::tables::conflicts::keys_of;
 use crate::tables::ddl::Tables;
+use crate::tables::defaults::COMPUTED_BYTES_MAX;
 use crate::tables::upload::Upload;
 use crate::tables::write::WriteSet;
 use crate::tables::write::activity::Activity;
 use crate::tables::write::key_list::KeyList;
 use crate::tables::write::read_set::ReadSet;
-use crate::tables::write::table_write::{TableWrite, joined};
+use crate::tables::write::row_check::{Checked, RowCheck};
+use crate::tables::write::table_write::TableWrite;
 
 pub(crate) mod combiner;
 pub(crate) mod loader;
@@ -42,8 +47,15 @@ pub struct Appender {
     upsert: bool,
     /// Set once the table is found.
     table: Option<TableWrite>,
-    waiting: Vec<RecordBatch>,
+    waiting: Checked<Vec<RecordBatch>>,
     waiting_bytes: u64,
+    /// The bytes of all rows as they were pushed, and with their defaults and generated columns.
+    pushed_bytes: u64,
+    checked_bytes: u64,
+    /// See [`Appender::limit_bytes`].
+    checked_bytes_max: u64,
+    /// See [`RowCheck::keeping_keys`].
+    keeps_keys: bool,
     /// Set if the rows were computed from those with their keys.
     read: Option<KeyRead>,
     /// What defaults are evaluated with, once a retry may have other rows because of them.
@@ -90,6 +102,11 @@ impl Appender {
         }
     }
 
+    /// Limits the Arrow bytes of all rows, including their defaults and generated columns.
+    pub fn limit_bytes(&mut self, limit: u64) {
+        self.checked_bytes_max = limit;
+    }
+
     /// Adds rows. They are validated now and may already be staged in the log, but stay invisible.
     ///
     /// # Errors
@@ -110,12 +127,18 @@ impl Appender {
         self.varying = Some(Box::new(seen_by(table, &self.tables)));
     }
 
-    /// Adds the columns that a batch lacks, where they have a default.
-    async fn complete(&mut self, batch: RecordBatch) -> Result<RecordBatch, Error> {
+    /// Gives rows the defaults of the values that they lack. The table must have been found.
+    fn complete(
+        &mut self,
+        batch: RecordBatch,
+    ) -> Result<BoxStream<'static, Result<RecordBatch, Error>>, Error> {
         let table = self.table.as_ref().expect("it was found");
+        self.pushed_bytes = self.pushed_bytes.saturating_add(slice_bytes(&batch));
+        if table.target.schema.fields.len() <= batch.num_columns() && !omitted::has_masks(&batch) {
+            return Ok(stream::iter([Ok(batch)]).boxed());
+        }
         let seen = self.varying.clone().map_or_else(|| seen_by(table, &self.tables), |it| *it);
-        let (completed, may_vary) =
-            self.tables.with_defaults((&table.target, &seen), &batch).await?;
+        let (completed, may_vary) = self.tables.with_defaults((&table.target, &seen), batch)?;
         if may_vary {
             self.vary();
             self.varying = Some(Box::new(seen));
@@ -123,40 +146,65 @@ impl Appender {
         Ok(completed)
     }
 
+    /// The table must have been found.
+    fn row_check(&self) -> Result<RowCheck, Error> {
+        let target = &self.table.as_ref().expect("it was found").target;
+        Ok(self.tables.row_check(self.tables.cx.view(), target)?.keeping_keys(self.keeps_keys))
+    }
+
     /// Returns whether it is the retry of a write whose rows were others, and will write nothing.
     fn is_repeat(&self) -> bool {
         self.varying.is_some() && self.table.as_ref().is_some_and(|table| table.upload.is_replay)
     }
 
-    async fn take(&mut self, mut batch: RecordBatch) -> Result<(), Error> {
-        self.tables.await_backlog().await?;
-        if batch.num_columns() < self.target().await?.schema.fields.len() {
-            batch = Box::pin(self.complete(batch)).await?;
+    async fn take(&mut self, batch: RecordBatch) -> Result<(), Error> {
+        self.target().await?;
+        let mut slices = self.complete(batch)?;
+        while let Some(rows) = slices.try_next().await? {
+            self.take_complete(rows).await?;
         }
+        Ok(())
+    }
+
+    /// Adds rows that have their defaults. The table must have been found.
+    async fn take_complete(&mut self, rows: RecordBatch) -> Result<(), Error> {
+        self.tables.await_backlog().await?;
         if self.is_repeat() {
             return Ok(());
         }
-        let (first_row, table) = (self.rows(), self.table.as_mut().expect("it was just found"));
-        let generator = self.tables.generator(self.tables.cx.view(), &table.target)?;
-        let batch = generator.fill(batch, first_row).await?;
-        let batch = alluvium_rows::conform(&batch, &table.target.schema)
-            .map_err(|error| error.moved_by(first_row))?;
-        let batch = table.target.fit(self.tables.cx.view(), batch)?;
-        if let Some(keys) = &mut table.new_keys {
-            self.tables.add_keys(keys, &table.target.schema, &batch).await?;
-        }
-        // Of the rows alone: a slice of a large batch holds all of its buffers, but sends few of them.
-        self.waiting_bytes = self.waiting_bytes.saturating_add(slice_bytes(&batch));
-        self.waiting.push(batch);
-        if self.upsert && self.waiting_bytes > UPSERT_BYTES_MAX {
-            let (value, limit) = (self.waiting_bytes, UPSERT_BYTES_MAX);
-            return Err(Error::TooLarge { what: "upsert (in bytes)", value, limit });
-        }
-        if !self.upsert && self.waiting_bytes > PART_BYTES {
-            self.waiting_bytes = 0;
-            Box::pin(table.stage(&self.tables, &std::mem::take(&mut self.waiting), true)).await?;
+        let mut slices = self.row_check()?.batches(rows, self.rows());
+        while let Some(rows) = slices.try_next().await? {
+            // Of the rows alone: a slice of a large batch holds all of its buffers, but sends few.
+            self.count_bytes(slice_bytes(&rows))?;
+            let table = self.table.as_mut().expect("it was found");
+            if let Some(keys) = &mut table.new_keys {
+                self.tables.add_keys(keys, &table.target.schema, &rows).await?;
+            }
+            self.waiting.push(rows);
+            if !self.upsert && self.waiting_bytes > PART_BYTES {
+                self.waiting_bytes = 0;
+                Box::pin(table.stage(&self.tables, std::mem::take(&mut self.waiting), true))
+                    .await?;
+            }
         }
         Ok(())
+    }
+
+    /// Counts the bytes of checked rows against the limits.
+    fn count_bytes(&mut self, bytes: u64) -> Result<(), Error> {
+        self.waiting_bytes = self.waiting_bytes.saturating_add(bytes);
+        self.checked_bytes = self.checked_bytes.saturating_add(bytes);
+        let (mut what, mut limit) =
+            ("request with its defaults and generated columns (in bytes)", self.checked_bytes_max);
+        if self.upsert {
+            // Its rows stay in memory. Generated columns may grow with their inputs.
+            let computed = self.pushed_bytes.saturating_mul(2).saturating_add(COMPUTED_BYTES_MAX);
+            (what, limit) = ("upsert (in bytes)", limit.min(computed).min(UPSERT_BYTES_MAX));
+        }
+        match self.checked_bytes <= limit {
+            true => Ok(()),
+            false => Err(Error::TooLarge { what, value: self.checked_bytes, limit }),
+        }
     }
 
     /// Makes all rows visible at one index.
@@ -212,13 +260,15 @@ impl Appender {
 
     /// An injected bug: the first row takes effect before the others.
     async fn upsert_first_row(&mut self) -> Result<(), Error> {
-        let Some(first) = self.waiting.first_mut().filter(|first| 1 < first.num_rows()) else {
+        let Some(all) = self.waiting.clone().joined()?.filter(|all| 1 < all.num_rows()) else {
             return Ok(());
         };
         let mut table =
             TableWrite::find(&self.tables, &Caller::named(&self.caller.actor), &self.name).await?;
-        (table.is_upsert, table.changes.rows) = (true, first.slice(0, 1).into());
-        *first = first.slice(1, first.num_rows() - 1);
+        let is_first = BooleanBuffer::collect_bool(all.num_rows(), |row| row == 0);
+        (table.is_upsert, self.waiting) = (true, Checked::default());
+        self.waiting.push(all.filter(!&is_first)?);
+        table.push(all.filter(is_first)?);
         let (caller, mut reads) = (table.upload.owner.clone(), ReadSet::default());
         reads.add_expected(&self.caller, table.dataset());
         let index = self
@@ -250,7 +300,9 @@ impl Appender {
     /// Takes the write of all rows. The table must have been found.
     fn take_table(&mut self) -> Result<TableWrite, Error> {
         let mut table = self.table.take().expect("the table was found");
-        table.changes.rows = joined(&std::mem::take(&mut self.waiting))?.into_iter().collect();
+        if let Some(rows) = std::mem::take(&mut self.waiting).joined()? {
+            table.push(rows);
+        }
         Ok(table)
     }
 }
@@ -316,8 +368,12 @@ impl Tables {
             name,
             upsert,
             table: None,
-            waiting: Vec::new(),
+            waiting: Checked::default(),
             waiting_bytes: 0,
+            pushed_bytes: 0,
+            checked_bytes: 0,
+            checked_bytes_max: u64::MAX,
+            keeps_keys: false,
             read: None,
             varying: None,
         }

@@ -2,7 +2,7 @@
 
 use alluvium_rows::KeyEncoder;
 use alluvium_types::limits::WRITTEN_KEYS_MAX;
-use alluvium_types::{Command, DatasetKey, KeySet, KeyedWrite, LogIndex, Schema};
+use alluvium_types::{Command, DatasetKey, KeySet, KeyedWrite, LogIndex, RowWrite, Schema};
 use arrow::record_batch::RecordBatch;
 
 use crate::error::Error;
@@ -19,7 +19,9 @@ impl Tables {
             keys += set.hashes.len().max(1);
             keys <= WRITTEN_KEYS_MAX
         });
-        let is_needed = !keyed.unchanged.is_empty() || !keyed.shares.is_empty();
+        let is_needed = !keyed.unchanged.is_empty()
+            || !keyed.shares.is_empty()
+            || matches!(keyed.write, RowWrite::TombstoneOfKey { .. });
         match is_needed || (!keyed.written.is_empty() && self.proposer.can_write_by_key()?) {
             true => Ok(Command::Keyed(keyed)),
             false => Ok(keyed.write.command()),

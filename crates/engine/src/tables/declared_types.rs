@@ -23,7 +23,8 @@ impl Target {
         Ok(BoundColumns { schema: self.schema.clone(), declared_types })
     }
 
-    /// Fits rows with the table's schema to its declared types.
+    /// Fits rows with the table's schema to its declared types, for a comparison. A write does this
+    /// in its row check.
     pub(crate) fn fit(&self, view: &dyn View, rows: RecordBatch) -> Result<RecordBatch, Error> {
         fit(&catalog::declared_types(view, &Object::Dataset(self.record.dataset))?, rows)
     }

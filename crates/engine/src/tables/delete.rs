@@ -46,8 +46,9 @@ impl Tables {
             TombstoneKeys::Batches(batches) => keys::of_batches(&encoder, &batches)?,
             TombstoneKeys::Texts(texts) => keys::of_texts(&encoder, &texts)?,
         };
-        let table = TableWrite::repeatable(self, caller, target);
-        self.tombstone_keys((caller, &mut ReadSet::default()), table, keys).await
+        let mut table = TableWrite::repeatable(self, caller, target);
+        table.hide(keys.into_iter().collect(), None);
+        self.tombstone_keys((caller, &mut ReadSet::default()), table).await
     }
 
     pub(crate) async fn preview_tombstone(
@@ -105,23 +106,21 @@ impl Tables {
             None => reads.add_table(&self.cx, dataset)?,
         }
         let mut table = TableWrite::new(self, caller, target);
-        table.changes.predicate = Some(predicate.text().to_owned());
-        self.tombstone_keys((caller, reads), table, resolved.keys).await
+        table.hide(resolved.keys.into_iter().collect(), Some(predicate.text().to_owned()));
+        self.tombstone_keys((caller, reads), table).await
     }
 
     async fn tombstone_keys(
         &self,
         (caller, reads): (&Caller, &mut ReadSet),
-        mut table: TableWrite,
-        keys: Vec<Vec<u8>>,
+        table: TableWrite,
     ) -> Result<Written, Error> {
-        if keys.is_empty() {
+        let count = table.changes().hidden.len() as u64;
+        if count == 0 {
             self.proposer.check_unchanged(caller, table.dataset())?;
             return Ok(Written { index: self.cx.applied(), count: 0 });
         }
         reads.add_expected(caller, table.dataset());
-        table.changes.hidden = Arc::new(keys.into_iter().collect());
-        let count = table.changes.hidden.len() as u64;
         let index = self.commit(caller, &mut table.into(), reads, &mut Activity::default()).await?;
         Ok(Written { index, count })
     }

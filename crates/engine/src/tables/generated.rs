@@ -1,39 +1,36 @@
-//! Generated columns (ADR 0082). Every write computes them, before its rows are conformed.
+//! Generated columns (ADR 0082). The row check computes them, before it conforms the rows.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use alluvium_query::Formula;
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::{Object, Schema};
+use alluvium_types::Schema;
 use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::compute::concat_batches;
+use arrow::datatypes::Field;
 
 use super::ddl::Tables;
 use super::declared_types::fit;
-use super::defaults::assigned;
+use super::defaults::{SLICE_BYTES, assigned, fixed_width, value_bytes};
 use crate::error::Error;
 use crate::log::targets::Target;
-use crate::runtime::blocking::blocking;
 
-/// A batch with more bytes is computed on a blocking thread.
-const INLINE_BYTES_MAX: u64 = 16 * 1024;
+/// The rows for which values of unknown size are computed at once.
+const PIECE_ROWS: usize = 64;
 
-/// Computes the generated columns of a table, if it has any.
-#[derive(Debug, Clone)]
-pub(crate) struct Generator(Option<Arc<Columns>>);
-
+/// Computes the generated columns of a table, if it has any. Each has its position and its field.
 #[derive(Debug)]
-struct Columns {
-    schema: Schema,
-    declared_types: BTreeMap<String, String>,
-    /// By the position of their column.
-    formulas: BTreeMap<usize, Arc<Formula>>,
-}
+pub(super) struct Generator(Vec<(usize, Field, Arc<Formula>)>);
 
 impl Tables {
-    pub(crate) fn generator(&self, view: &dyn View, table: &Target) -> Result<Generator, Error> {
-        let (Target { record, schema }, mut formulas) = (table, BTreeMap::new());
-        let mut all = catalog::constraints(view, record.dataset)?;
+    pub(super) fn generator(
+        &self,
+        view: &dyn View,
+        Target { record, schema }: &Target,
+        declared_types: &BTreeMap<String, String>,
+    ) -> Result<Generator, Error> {
+        let (mut all, mut columns) = (catalog::constraints(view, record.dataset)?, Vec::new());
         // The others are of a later schema version, for which the log rejects the write.
         all.retain(|it| {
             it.generated_column().is_some()
@@ -41,77 +38,76 @@ impl Tables {
                 && it.columns.iter().all(|it| schema.field(it).is_some())
         });
         if all.is_empty() {
-            return Ok(Generator(None));
+            return Ok(Generator(columns));
         }
-        let declared_types = catalog::declared_types(view, &Object::Dataset(record.dataset))?;
-        for (nth, field) in schema.fields.iter().enumerate() {
-            if let Some(own) = all.iter().find(|it| it.generated_column() == Some(&field.name)) {
-                formulas.insert(nth, self.query.formula(own, schema, &declared_types)?);
+        for (nth, field) in alluvium_rows::to_arrow(schema).fields().iter().enumerate() {
+            if let Some(own) = all.iter().find(|it| it.generated_column() == Some(field.name())) {
+                let field = field.as_ref().clone().with_nullable(true);
+                columns.push((nth, field, self.query.formula(own, schema, declared_types)?));
             }
         }
-        Ok(Generator(Some(Arc::new(Columns { schema: schema.clone(), declared_types, formulas }))))
+        Ok(Generator(columns))
     }
 }
 
 impl Generator {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_none()
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
-    /// Adds the generated columns to some rows, or replaces their values. Errors count rows from
-    /// `first_row`.
-    pub(crate) async fn fill(
+    /// Returns the first rows with the generated columns, which replace any that the rows have. It
+    /// stops once the new values fill a slice. Errors count rows from `first_row`.
+    pub(super) fn fill_first(
         &self,
-        rows: RecordBatch,
+        declared_types: &BTreeMap<String, String>,
+        rows: &RecordBatch,
         first_row: usize,
     ) -> Result<RecordBatch, Error> {
-        if self.is_empty() || alluvium_rows::slice_bytes(&rows) <= INLINE_BYTES_MAX {
-            return self.fill_now(rows, first_row);
+        if self.is_empty() {
+            return Ok(rows.clone());
         }
-        let this = self.clone();
-        Box::pin(blocking(move || this.fill_now(rows, first_row))).await
+        let count = rows.num_rows();
+        if count <= PIECE_ROWS || self.0.iter().all(|it| fixed_width(it.1.data_type()).is_some()) {
+            return Ok(self.fill(declared_types, rows, first_row)?.0);
+        }
+        let (mut pieces, mut done, mut bytes) = (Vec::new(), 0, 0);
+        while done < count && bytes < SLICE_BYTES {
+            let piece = rows.slice(done, PIECE_ROWS.min(count - done));
+            let (piece, added) = self.fill(declared_types, &piece, first_row + done)?;
+            (done, bytes) = (done + piece.num_rows(), bytes + added);
+            pieces.push(piece);
+        }
+        Ok(concat_batches(pieces[0].schema_ref(), &pieces).map_err(alluvium_rows::Error::from)?)
     }
 
-    /// As [`Self::fill`], for rows that are conformed and stay so.
-    pub(crate) async fn refill(&self, rows: RecordBatch) -> Result<RecordBatch, Error> {
-        let Some(table) = &self.0 else { return Ok(rows) };
-        let rows = alluvium_rows::conform(&self.fill(rows, 0).await?, &table.schema)?;
-        fit(&table.declared_types, rows)
-    }
-
-    pub(crate) fn fill_now(
+    /// Also returns the bytes of the new values.
+    fn fill(
         &self,
-        rows: RecordBatch,
+        declared_types: &BTreeMap<String, String>,
+        rows: &RecordBatch,
         first_row: usize,
-    ) -> Result<RecordBatch, Error> {
-        let Some(Columns { schema, declared_types, formulas }) = self.0.as_deref() else {
-            return Ok(rows);
-        };
-        let table = alluvium_rows::to_arrow(schema);
-        let (mut fields, mut columns) =
-            (rows.schema_ref().fields().to_vec(), rows.columns().to_vec());
-        for (nth, formula) in formulas {
+    ) -> Result<(RecordBatch, u64), Error> {
+        let (mut fields, mut columns, mut bytes) =
+            (rows.schema_ref().fields().to_vec(), rows.columns().to_vec(), 0);
+        for (nth, field, formula) in &self.0 {
             let inputs =
-                inputs(&rows, formula.inputs()).map_err(|error| error.moved_by(first_row))?;
-            let field = table.field(*nth).clone().with_nullable(true);
-            let values = assigned(
-                &formula.evaluate(&fit(declared_types, inputs)?)?,
-                &field,
-                formula.mode(),
-            )?;
+                inputs(rows, formula.inputs()).map_err(|error| error.moved_by(first_row))?;
+            let values =
+                assigned(&formula.evaluate(&fit(declared_types, inputs)?)?, field, formula.mode())?;
+            bytes += value_bytes(&values);
             let given = fields.iter().position(|it| it.name() == field.name());
             let start = given.unwrap_or(fields.len().min(*nth));
             let replaced = start..start + usize::from(given.is_some());
             fields.splice(
                 replaced.clone(),
-                [field.with_data_type(values.data_type().clone()).into()],
+                [field.clone().with_data_type(values.data_type().clone()).into()],
             );
             columns.splice(replaced, [values]);
         }
         let (schema, count) = (arrow::datatypes::Schema::new(fields), Some(rows.num_rows()));
         let options = RecordBatchOptions::new().with_row_count(count);
         let rows = RecordBatch::try_new_with_options(schema.into(), columns, &options);
-        Ok(rows.map_err(alluvium_rows::Error::from)?)
+        Ok((rows.map_err(alluvium_rows::Error::from)?, bytes))
     }
 }
 

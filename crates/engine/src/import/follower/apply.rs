@@ -1,7 +1,6 @@
 //! Applies source transactions. An entry holds several whole ones, with all their tables.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
 use alluvium_import::{Changes, Commit, Followed, Layout, LogOffset, Position, Verdict};
 use alluvium_state_machine::record::FollowPhase;
@@ -214,11 +213,14 @@ impl<'a> Applier<'a> {
         };
         let mut write = TableWrite::new(tables, &own.table.caller(), target);
         match changes.truncates {
-            true => write.changes.is_all = true,
-            false => write.changes.hidden = Arc::new(changes.keys(&layout)?.into_iter().collect()),
+            true => write.truncate(false),
+            false => write.hide(changes.keys(&layout)?.into_iter().collect(), None),
         }
         if 0 < rows.num_rows() {
-            write.changes.rows.push(self.follower.fitted(&write.target, &rows)?);
+            let check = tables.row_check(tables.cx.view(), &write.target)?;
+            for slice in check.slices(rows, 0) {
+                write.push(slice?);
+            }
         }
         let mut write = WriteSet::from(write);
         write.stage(tables, &mut activity()).await?;

@@ -1,13 +1,11 @@
 //! Compares a table with a snapshot of its source, and builds the write that makes them equal.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use alluvium_import::{Checksums, KeyRanges, KeySample, Layout, Snapshot};
 use alluvium_query::{QueryRequest, Scan};
 use alluvium_types::LogIndex;
-use arrow::array::{BooleanArray, RecordBatch};
-use arrow::compute::filter_record_batch;
+use arrow::array::RecordBatch;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 
@@ -33,7 +31,7 @@ pub(super) struct Difference {
 
 impl Follower {
     /// Returns rows as a table stores them.
-    pub(super) fn fitted(&self, table: &Target, rows: &RecordBatch) -> Result<RecordBatch, Error> {
+    fn fitted(&self, table: &Target, rows: &RecordBatch) -> Result<RecordBatch, Error> {
         table.fit(self.cx().view(), alluvium_rows::conform(rows, &table.schema)?)
     }
 
@@ -112,21 +110,15 @@ impl Follower {
         }
         drop(batches);
         let mut write = TableWrite::new(tables, &table.caller(), target);
-        write.changes.hidden = Arc::new(hidden);
+        write.hide(hidden, None);
+        let check = tables.row_check(self.cx().view(), &write.target)?;
         let mut batches = batches_of(snapshot, &ranges.layout);
         while let Some(rows) = batches.try_next().await? {
-            let rows = self.fitted(&write.target, &rows)?;
-            let wanted: BooleanArray = ranges
-                .locate(&rows)?
-                .iter()
-                .map(|(range, _)| Some(differing.contains(range)))
-                .collect();
-            if 0 < wanted.true_count() {
-                write
-                    .changes
-                    .rows
-                    .push(filter_record_batch(&rows, &wanted).expect("each row has a flag"));
-                tables.spill(&mut write.changes.rows).await?;
+            for rows in check.slices(rows, 0) {
+                let rows = rows?;
+                let located = ranges.locate(&rows)?;
+                let wanted = located.iter().map(|(range, _)| differing.contains(range)).collect();
+                write.add(tables, rows.filter(wanted)?.into_spool()).await?;
             }
         }
         Ok(Some(write))

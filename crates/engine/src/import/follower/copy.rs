@@ -136,7 +136,7 @@ impl Follower {
         if table.state.phase == FollowPhase::Repairing
             && let Some(write) = Box::pin(self.repair(table, snapshot)).await?
         {
-            let rows = write.changes.rows.len().max(write.changes.hidden.len()) as u64;
+            let rows = write.changes().rows.len().max(write.changes().hidden.len()) as u64;
             self.commit(write.into(), progress(rows)).await?;
             return Ok(());
         }

@@ -4,11 +4,10 @@
 use std::sync::Arc;
 
 use alluvium_query::{Reshaping, Scan};
-use alluvium_state_machine::{Previewed, catalog};
+use alluvium_state_machine::catalog;
 use alluvium_types::{
     ColumnChange, Constraint, ConstraintKind, Definition, Object, Property, Reshape, Step,
 };
-use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::Transaction;
 use crate::api::SqlOptions;
@@ -77,19 +76,11 @@ impl Transaction {
             let constraints = catalog::constraints(&self.catalog(), dataset)?;
             self.executor.tables.verify(&after, constraints, (self.at, &self.pending)).await?;
         }
+        let keeps_keys = rows.is_none() && after.schema.has_key_of(&before.schema);
         let query = rows.unwrap_or_else(|| Scan::of_table(&table).all());
         let output = self.sql_over(&query, SqlOptions::default(), &seen).await?;
-        let (executor, catalog, target) =
-            (self.executor.clone(), Arc::clone(&self.pending.catalog), after.clone());
-        let generator = self.generator(&after)?;
-        let fitted = self.as_rows(output, &after.schema)?.and_then(move |rows| {
-            let (executor, catalog, target, generator) =
-                (executor.clone(), Arc::clone(&catalog), target.clone(), generator.clone());
-            async move {
-                let rows = generator.refill(rows).await?;
-                target.fit(&Previewed::new(executor.proposer.names(), catalog.as_ref()), rows)
-            }
-        });
-        self.add_new(&after, fitted.boxed()).await.map(drop)
+        let check = self.row_check(&after)?.keeping_keys(keeps_keys);
+        let checked = check.stream(self.as_rows(output, &after.schema)?);
+        self.add_new(&after, checked).await.map(drop)
     }
 }

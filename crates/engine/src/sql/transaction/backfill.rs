@@ -7,18 +7,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use alluvium_query::Part;
-use alluvium_state_machine::{Preview, Previewed, catalog};
+use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetKey, LogIndex, Rejection, Schema, SchemaVersion, Step};
-use arrow::record_batch::RecordBatch;
-use futures::TryStreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::Transaction;
+use super::buffer::Batches;
 use super::modify::table_rows;
 use crate::error::Error;
 use crate::log::targets::Target;
 use crate::sql::intake::Intake;
-use crate::sql::query::SqlExecutor;
+use crate::tables::ddl::Tables;
 use crate::tables::write::key_list::KeyList;
+use crate::tables::write::row_check::{Checked, CheckedBatches, RowCheck};
 use crate::tables::write::validation::has_only;
 use crate::tables::write::{WriteSet, is_new};
 
@@ -28,9 +29,9 @@ pub(super) type Backfills = BTreeMap<DatasetKey, Vec<Backfill>>;
 /// The defaults of one statement. A later one may change them, or rename their columns.
 #[derive(Debug, Clone)]
 pub(super) struct Backfill {
-    /// The table and the catalog as the statement has left them.
+    /// The table and its check as the statement has left them.
     target: Target,
-    catalog: Arc<Preview>,
+    check: RowCheck,
     /// Takes the other columns, which have these positions.
     intake: Intake,
     others: Vec<usize>,
@@ -38,21 +39,19 @@ pub(super) struct Backfill {
 
 impl Backfill {
     /// Returns rows of an earlier schema as the statement would have left them.
-    async fn apply(
-        &self,
-        executor: &SqlExecutor,
-        rows: &RecordBatch,
-        schema: &Schema,
-    ) -> Result<RecordBatch, Error> {
-        let others = alluvium_rows::adapt(rows, schema, &self.target.schema)?.project(&self.others);
-        let rows = executor
-            .complete_rows(&self.intake, &others.map_err(alluvium_rows::Error::from)?)
-            .await?;
-        let catalog = || Previewed::new(executor.proposer.names(), self.catalog.as_ref());
-        let generator = executor.tables.generator(&catalog(), &self.target)?;
-        let rows = generator.fill(rows, 0).await?;
-        self.target.fit(&catalog(), alluvium_rows::conform(&rows, &self.target.schema)?)
+    fn apply(&self, tables: &Tables, rows: Batches, schema: &Schema) -> CheckedBatches {
+        let (this, tables) = (self.clone(), tables.clone());
+        let completed = adapted(rows, schema, &self.target.schema).map(move |rows| {
+            let others = rows?.project(&this.others).map_err(alluvium_rows::Error::from)?;
+            Ok::<_, Error>(this.intake.complete(&tables, others))
+        });
+        self.check.stream(completed.try_flatten().boxed())
     }
+}
+
+fn adapted(rows: Batches, from: &Schema, to: &Schema) -> Batches {
+    let (from, to) = (from.clone(), to.clone());
+    rows.map(move |rows| Ok(alluvium_rows::adapt(&rows?, &from, &to)?)).boxed()
 }
 
 impl Transaction {
@@ -65,11 +64,11 @@ impl Transaction {
         let names = target.schema.fields.iter().map(|it| it.name.clone()).enumerate();
         let (others, names): (Vec<_>, Vec<_>) =
             names.filter(|(_, name)| !columns.contains(name)).unzip();
-        let (intake, catalog) = (self.intake_of(&target, &names)?, Arc::clone(&before.catalog));
-        let (fill, mut batches) = (
-            Backfill { target: target.clone(), catalog, intake, others },
-            self.scan(&target, &before, Part::Keys(None)).await?,
-        );
+        let intake = self.intake_of(&target, &names)?;
+        let check = self.row_check(&target)?.keeping_keys(true);
+        let fill = Backfill { target: target.clone(), check, intake, others };
+        let rows = self.scan(&target, &before, Part::Keys(None)).await?;
+        let mut batches = fill.apply(&self.executor.tables, rows, &target.schema);
         // These keys would otherwise be forgotten with the rest of the changes.
         let earlier = before.of(dataset).cloned().unwrap_or_default();
         self.depend_on_keys(dataset, &KeyList::of(earlier.hidden.iter())).await?;
@@ -82,8 +81,7 @@ impl Transaction {
         }
         self.backfills.entry(dataset).and_modify(|all| all.push(fill.clone()));
         while let Some(batch) = batches.try_next().await? {
-            let rows = fill.apply(&self.executor, &batch, &target.schema).await?;
-            self.add(&target, rows.into(), true).await?;
+            self.add(&target, batch.into_spool(), true).await?;
         }
         Ok(())
     }
@@ -173,14 +171,17 @@ impl Transaction {
                     return Err(self.conflict_now(dataset));
                 }
                 batch.remove_column(0);
-                let (mut rows, mut schema) = (table_rows(&batch, &own, &[], &self.mode()?)?, &own);
+                let rows = table_rows(&batch, &own, &[], &self.mode()?);
+                let (mut rows, mut schema): (Batches, _) = (stream::iter([rows]).boxed(), &own);
                 for fill in fills {
-                    (rows, schema) =
-                        (fill.apply(&self.executor, &rows, schema).await?, &fill.target.schema);
+                    rows = fill.apply(tables, rows, schema).map_ok(Checked::into_inner).boxed();
+                    schema = &fill.target.schema;
                 }
-                let rows = alluvium_rows::adapt(&rows, schema, &table.target.schema)?;
-                table.changes.rows.push(table.target.fit(&self.catalog(), rows)?);
-                tables.spill(&mut table.changes.rows).await?;
+                let check = self.row_check(&table.target)?.keeping_keys(true);
+                let mut slices = check.stream(adapted(rows, schema, &table.target.schema));
+                while let Some(rows) = slices.try_next().await? {
+                    table.add(tables, rows.into_spool()).await?;
+                }
             }
         }
         Ok(())

@@ -19,6 +19,7 @@ use crate::sql::transaction::Transaction;
 use crate::sql::transaction::autocommit::Autocommit;
 use crate::sql::transaction::returning::ONE_PART_BYTES;
 use crate::tables::write::key_list::{KeyList, key_hashes};
+use crate::tables::write::row_check::{Checked, CheckedBatches};
 use crate::tables::write::spilling::{read_groups, select, size_of_spool, sized};
 
 impl Transaction {
@@ -35,7 +36,7 @@ impl Transaction {
     pub(super) async fn add(
         &mut self,
         target: &Target,
-        rows: Spool,
+        rows: Checked<Spool>,
         is_final: bool,
     ) -> Result<(), Error> {
         if rows.is_empty() {
@@ -45,7 +46,7 @@ impl Transaction {
         let is_staged = is_final && self.alone.is_some() && !self.is_temporary(dataset);
         self.admit(target, &rows).await?;
         let own = &mut Arc::make_mut(&mut self.pending).of_mut(dataset).rows;
-        own.append(rows);
+        own.append(rows.into_inner());
         let is_large = own.is_full() || own.is_spilled();
         if is_large && is_staged {
             let rows = std::mem::take(own);
@@ -66,7 +67,7 @@ impl Transaction {
             "a statement stages the rows of one table"
         );
         while let Some(group) = groups.try_next().await? {
-            table.stage(&self.executor.tables, &group, true).await?;
+            table.stage(&self.executor.tables, Checked::stored(group), true).await?;
             self.activity.advance(&self.executor.tables, 0, true).await?;
         }
         Ok(())
@@ -136,6 +137,18 @@ impl Transaction {
             self.advance(batch.num_rows(), all.is_spilled()).await?;
             all.push(batch);
             self.executor.tables.spill(&mut all).await?;
+        }
+        Ok(all)
+    }
+
+    pub(super) async fn collect_checked(
+        &mut self,
+        mut batches: CheckedBatches,
+    ) -> Result<Checked<Spool>, Error> {
+        let mut all = Checked::<Spool>::default();
+        while let Some(batch) = batches.try_next().await? {
+            self.advance(batch.num_rows(), all.is_spilled()).await?;
+            all.add(&self.executor.tables, batch.into_spool()).await?;
         }
         Ok(all)
     }

@@ -53,7 +53,7 @@ impl Transaction {
                     None if changed.is_empty() || self.is_temporary(dataset) => continue,
                     None => self.table_write(self.table(dataset)?),
                 };
-                table.changes = changed.clone();
+                table.take_changes(&self.pending);
                 // An older format has no such default.
                 if is_new(dataset) && DEFINITION_FORMAT <= catalog::format(self.executor.cx.view())?
                 {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use alluvium_query::{NewRows, Spool};
-use alluvium_state_machine::{Previewed, catalog};
+use alluvium_state_machine::catalog;
 use arrow::array::RecordBatch;
 use futures::{StreamExt, TryStreamExt};
 
@@ -13,10 +13,8 @@ use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::stream::QueryStream;
 use crate::sql::transaction::Transaction;
-use crate::sql::transaction::buffer::Batches;
-use crate::tables::generated::Generator;
 use crate::tables::write::key_list::KeyList;
-use crate::tables::write::spilling::read_batches;
+use crate::tables::write::row_check::{Checked, CheckedBatches, RowCheck};
 
 impl Transaction {
     /// Returns the columns of a table that [`Self::append_with_defaults`] can compute.
@@ -36,10 +34,16 @@ impl Transaction {
         name: &str,
         rows: &RecordBatch,
     ) -> Result<(), Error> {
-        let (target, seen) = (self.writable(name)?, self.seen());
-        let (rows, _) = self.executor.tables.with_defaults((&target, &seen), rows).await?;
-        drop(seen);
-        self.append(name, &rows)
+        let (target, before) = (self.writable(name)?, Arc::clone(&self.pending));
+        let (mut slices, _) =
+            self.executor.tables.with_defaults((&target, &self.seen()), rows.clone())?;
+        let appended = async {
+            while let Some(rows) = slices.try_next().await? {
+                self.append(name, &rows)?;
+            }
+            Ok::<_, Error>(())
+        };
+        appended.await.inspect_err(|_| self.pending = before)
     }
 
     pub(super) async fn insert(&mut self, new: &NewRows) -> Result<StatementOutput, Error> {
@@ -48,18 +52,18 @@ impl Transaction {
         let mut batches = self.completed(output, &new.columns, &target)?;
         let mut returned = None;
         if new.replaces || new.returning.is_some() {
-            let rows = self.collect(batches).await?;
-            returned = self.returned(new.returning.as_ref(), &target, rows.clone()).await?;
+            let rows = self.collect_checked(batches).await?;
+            returned = self.returned(new.returning.as_ref(), &target, Spool::clone(&rows)).await?;
             if new.replaces {
                 return Ok((Box::pin(self.upsert(&target, rows)).await?, returned));
             }
-            batches = read_batches(rows);
+            batches = rows.into_batches();
         }
         Ok((self.add_new(&target, batches).await?, returned))
     }
 
-    pub(super) fn generator(&self, target: &Target) -> Result<Generator, Error> {
-        self.executor.tables.generator(&self.catalog(), target)
+    pub(super) fn row_check(&self, target: &Target) -> Result<RowCheck, Error> {
+        self.executor.tables.row_check(&self.catalog(), target)
     }
 
     /// Converts the values of some columns to rows of a table.
@@ -68,39 +72,21 @@ impl Transaction {
         output: QueryStream,
         columns: &[String],
         target: &Target,
-    ) -> Result<Batches, Error> {
+    ) -> Result<CheckedBatches, Error> {
         let (found, expected) = (output.schema().fields().len(), columns.len());
         if found != expected {
             return Err(StatementFault::ColumnCount { found, expected }.into());
         }
-        let shared = Arc::new((
-            self.executor.clone(),
-            self.intake_of(target, columns)?,
-            self.generator(target)?,
-            target.clone(),
-            Arc::clone(&self.pending.catalog),
-        ));
-        let mut count = 0;
-        let batches = output.and_then(move |batch| {
-            let (shared, first) = (Arc::clone(&shared), count);
-            count += batch.num_rows();
-            async move {
-                let (executor, intake, generator, target, preview) = shared.as_ref();
-                let batch = executor.complete_rows(intake, &batch).await?;
-                let batch = generator.fill(batch, first).await?;
-                let batch = alluvium_rows::conform(&batch, &target.schema)
-                    .map_err(|error| error.moved_by(first))?;
-                target.fit(&Previewed::new(executor.proposer.names(), preview.as_ref()), batch)
-            }
-        });
-        Ok(batches.boxed())
+        let (intake, tables) = (self.intake_of(target, columns)?, self.executor.tables.clone());
+        let rows = output.map_ok(move |batch| intake.complete(&tables, batch)).try_flatten();
+        Ok(self.row_check(target)?.stream(rows.boxed()))
     }
 
     /// Adds the last rows of a statement, unless one would repeat an enforced key.
     pub(super) async fn add_new(
         &mut self,
         target: &Target,
-        mut batches: Batches,
+        mut batches: CheckedBatches,
     ) -> Result<u64, Error> {
         let (before, is_enforced) =
             (Arc::clone(&self.pending), target.is_key_enforced(&self.catalog())?);
@@ -110,14 +96,14 @@ impl Transaction {
                 self.executor.tables.add_keys(&mut keys, &target.schema, &batch).await?;
             }
             count += batch.num_rows() as u64;
-            self.add(target, batch.into(), true).await?;
+            self.add(target, batch.into_spool(), true).await?;
         }
         Box::pin(self.check_new_keys(target, &keys, &before)).await?;
         Ok(count)
     }
 
     /// Adds rows in place of those with the same keys.
-    async fn upsert(&mut self, target: &Target, rows: Spool) -> Result<u64, Error> {
+    async fn upsert(&mut self, target: &Target, rows: Checked<Spool>) -> Result<u64, Error> {
         let keys = self.executor.tables.key_list(&target.schema, &rows).await?;
         keys.check_upsert().await?;
         self.remove_keys(target, &keys).await?;

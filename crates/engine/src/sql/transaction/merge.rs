@@ -5,9 +5,11 @@
 
 use std::sync::Arc;
 
+use alluvium_state_machine::{Preview, Previewed};
 use alluvium_types::{
     CatalogChange, CatalogFault, LogIndex, Outcome, Rejection, Reservation, Role, Step,
 };
+use futures::TryStreamExt as _;
 
 use super::{Isolation, Transaction};
 use crate::api::{Caller, Written};
@@ -17,6 +19,7 @@ use crate::sql::query::SqlExecutor;
 use crate::tables::write::WriteSet;
 use crate::tables::write::read_set::ReadSet;
 use crate::tables::write::retry::STALE;
+use crate::tables::write::spilling::read_batches;
 use crate::tables::write::table_write::TableWrite;
 pub use diff::{BranchDiff, MergeConflict, TableDiff};
 use plan::{Plan, TableRows};
@@ -107,9 +110,7 @@ impl Transaction {
         self.activity.start(format!("MERGE BRANCH {branch}").as_str().into());
         let mut write = WriteSet::default();
         for table in plan.rows {
-            let mut table = Box::pin(self.merge_rows(table)).await?;
-            table.catalog = Arc::clone(&plan.preview);
-            write.tables.push(table);
+            write.tables.push(Box::pin(self.merge_rows(table, &plan.preview)).await?);
         }
         write.first_steps.extend(can_expect.then_some(Step::Catalog(plan.condition)));
         write.first_steps.extend(self.catalog_steps().into_iter().chain(plan.steps));
@@ -122,6 +123,7 @@ impl Transaction {
     async fn merge_rows(
         &mut self,
         TableRows { target, changes }: TableRows,
+        merged: &Arc<Preview>,
     ) -> Result<TableWrite, Error> {
         let dataset = target.record.dataset;
         match &changes.keys_read {
@@ -133,12 +135,19 @@ impl Transaction {
             self.remove_keys(&before, &changes.keys).await?;
             self.adapt_rows(before, target.schema.clone()).await?;
         }
-        let mut table = TableWrite::new(&self.executor.tables, &self.caller, target);
+        let (tables, names) = (&self.executor.tables, self.executor.proposer.names());
+        let check = tables.row_check(&Previewed::new(names, merged.as_ref()), &target)?;
+        let mut table = TableWrite::new(tables, &self.caller, target);
+        table.catalog = Arc::clone(merged);
         (table.is_altered, table.reservation) = (true, Some(Reservation::Existing(dataset)));
-        table.changes = self.pending.of(dataset).cloned().unwrap_or_default();
-        table.changes.is_all |= changes.is_truncated;
-        table.changes.is_copied |= changes.is_truncated;
-        table.changes.rows.append(changes.rows);
+        table.take_changes(&self.pending);
+        if changes.is_truncated {
+            table.truncate(true);
+        }
+        let mut slices = check.keeping_keys(true).stream(read_batches(changes.rows));
+        while let Some(rows) = slices.try_next().await? {
+            table.add(tables, rows.into_spool()).await?;
+        }
         Ok(table)
     }
 }

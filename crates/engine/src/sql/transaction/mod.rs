@@ -294,16 +294,17 @@ impl Transaction {
     /// the constraints are checked at the commit.
     pub fn append(&mut self, name: &str, batch: &RecordBatch) -> Result<(), Error> {
         let target = self.writable(name)?;
-        let batch = self.generator(&target)?.fill_now(batch.clone(), 0)?;
-        let batch = target.fit(&self.catalog(), alluvium_rows::conform(&batch, &target.schema)?)?;
+        let checked = self.row_check(&target)?.slices(batch.clone(), 0);
         if target.is_key_enforced(&self.catalog())? || !self.rules(&target)?.is_empty() {
             self.unchecked.insert(target.record.dataset);
         }
         let rows = &mut Arc::make_mut(&mut self.pending).of_mut(target.record.dataset).rows;
         let mut all = rows.clone();
-        all.push(batch);
-        if all.is_full() {
-            all.spill(self.executor.tables.query.spill_directory())?;
+        for slice in checked {
+            all.push(slice?.into_inner());
+            if all.is_full() {
+                all.spill(self.executor.tables.query.spill_directory())?;
+            }
         }
         *rows = all;
         Ok(())

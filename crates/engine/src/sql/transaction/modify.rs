@@ -14,7 +14,7 @@ use alluvium_rows::conform;
 use alluvium_types::Schema;
 use arrow::buffer::BooleanBuffer;
 use arrow::record_batch::RecordBatch;
-use futures::TryStreamExt;
+use futures::{StreamExt as _, TryStreamExt, stream};
 
 use super::StatementOutput;
 use super::arbiters::Conflicts;
@@ -25,7 +25,8 @@ use crate::sql::intake::placed;
 use crate::sql::transaction::Transaction;
 use crate::sql::transaction::rewrite::Matching;
 use crate::tables::write::key_list::KeyList;
-use crate::tables::write::spilling::{read_batches, select, size_of_spool, sized};
+use crate::tables::write::row_check::{Checked, CheckedBatches};
+use crate::tables::write::spilling::{read_batches, select, sized};
 
 /// A statement in progress.
 struct Run<'a> {
@@ -38,7 +39,7 @@ struct Run<'a> {
     /// The rows that `RETURNING` reads.
     shown: Spool,
     /// The rows whose keys may be new. They are added last.
-    with_new_keys: Spool,
+    with_new_keys: Checked<Spool>,
 }
 
 /// What the actions return for the table, or for a part of it.
@@ -47,8 +48,17 @@ struct Matches {
     /// The old rows. A join returns one once for each of its partners.
     old: Hashes,
     keys: KeyList,
-    /// For each action, the position of its first old row and the rows that it adds or returns.
-    rows: Vec<(usize, Spool)>,
+    rows: Vec<ActionRows>,
+}
+
+/// The rows of one action.
+#[derive(Default)]
+struct ActionRows {
+    /// The position of its first old row.
+    first: usize,
+    added: Checked<Spool>,
+    /// What `RETURNING` reads, unless that is `added`.
+    shown: Option<Spool>,
 }
 
 fn sets_key(action: &Action, schema: &Schema) -> bool {
@@ -72,20 +82,20 @@ impl Transaction {
             is_final,
             count: 0,
             shown: Spool::default(),
-            with_new_keys: Spool::default(),
+            with_new_keys: Checked::default(),
         };
         self.usage.searched.extend(is_keyed.then_some(dataset));
         Box::pin(self.change_rows(&mut run, &Arc::new(seen))).await?;
 
         run.count += proposed.len();
-        run.shown.append(proposed.clone());
-        run.with_new_keys.append(proposed);
+        run.shown.append(Spool::clone(&proposed));
+        run.with_new_keys.add(&self.executor.tables, proposed).await?;
         let returned = self.returned_by(change, target, run.shown).await?;
         if is_keyed && !is_enforced {
             let keys = self.executor.tables.key_list(&target.schema, &run.with_new_keys).await?;
             self.depend_on_keys(dataset, &keys).await?;
         }
-        self.add_new(target, read_batches(run.with_new_keys)).await?;
+        self.add_new(target, run.with_new_keys.into_batches()).await?;
         Ok((run.count as u64, returned))
     }
 
@@ -95,20 +105,20 @@ impl Transaction {
         &mut self,
         (target, change): (&Target, &Modification),
         seen: &mut Pending,
-    ) -> Result<Spool, Error> {
+    ) -> Result<Checked<Spool>, Error> {
         let new = match &change.source {
-            None => return Ok(Spool::default()),
+            None => return Ok(Checked::default()),
             Some(Source::Query(query)) => {
                 let output = self.subquery(query, SqlOptions::default()).await?;
                 let columns = bound_columns(&output.schema())?;
                 let rows = self.collect(self.as_rows(output, &columns.schema)?).await?;
                 seen.bind(SOURCE_TABLE, columns, self.at, rows);
-                return Ok(Spool::default());
+                return Ok(Checked::default());
             }
             Some(Source::Proposed(new)) => new,
         };
         let output = self.subquery(&new.rows, SqlOptions::default()).await?;
-        let rows = self.collect(self.completed(output, &new.columns, target)?).await?;
+        let rows = self.collect_checked(self.completed(output, &new.columns, target)?).await?;
         let Conflicts { existing, is_taken, is_new, has_repeat } = match change.arbiters.is_empty()
         {
             true => self.conflicts_on_key(target, &rows).await?,
@@ -118,9 +128,10 @@ impl Transaction {
             return Err(StatementFault::ChangedTwice { table: change.name.clone() }.into());
         }
         let columns = target.bound_columns(&self.catalog())?;
-        seen.bind(SOURCE_TABLE, columns.clone(), self.at, select(rows.clone(), is_taken).await?);
+        let taken = select(Spool::clone(&rows), is_taken).await?;
+        seen.bind(SOURCE_TABLE, columns.clone(), self.at, taken);
         seen.bind(TARGET_TABLE, columns, self.at, existing);
-        select(rows, is_new).await
+        rows.select(is_new).await
     }
 
     /// Runs the actions, and removes their old rows in the cheapest way.
@@ -161,37 +172,33 @@ impl Transaction {
     ) -> Result<Matches, Error> {
         let (&Run { target, change, .. }, mode, mut matches) =
             (run, self.mode()?, Matches::default());
-        let (schema, generator) = (&target.schema, self.generator(target)?);
-        for Action { kind, query, columns, .. } in &change.actions {
+        let schema = &target.schema;
+        for action @ Action { kind, query, columns, .. } in &change.actions {
             let mut output = self.sql_over(query, SqlOptions::default(), seen).await?;
             let intake = (*kind == ActionKind::Insert)
                 .then(|| self.intake_of(target, columns))
                 .transpose()?;
-            let (first, mut rows) = (matches.old.len(), Spool::default());
+            let check = self.row_check(target)?.keeping_keys(!sets_key(action, schema));
+            let mut rows = ActionRows { first: matches.old.len(), ..ActionRows::default() };
             while let Some(batch) = output.try_next().await? {
                 let (batch, captured) = Captured::split(batch, (target, change));
                 let kept = if let Some(intake) = &intake {
-                    Some(self.executor.complete_rows(intake, &batch).await?)
+                    check.stream(intake.complete(&self.executor.tables, batch.clone()))
                 } else {
                     let old = table_rows(&batch, schema, &[], &mode)?;
                     matches.old.extend(Matching::Rows.hashes(schema, &old)?);
                     if !schema.key_columns.is_empty() {
                         self.executor.tables.add_keys(&mut matches.keys, schema, &old).await?;
                     }
+                    let shown = change.returning.is_some().then(|| Ok(Checked::stored(old)));
                     match *kind == ActionKind::Update {
-                        true => Some(assigned_rows(&batch, schema, columns, &mode)?),
-                        false => change.returning.as_ref().map(|_| old),
+                        true => check.batches(assigned_rows(&batch, schema, columns, &mode)?, 0),
+                        false => stream::iter(shown).boxed(),
                     }
                 };
-                if let Some(mut kept) = kept {
-                    if *kind != ActionKind::Delete {
-                        kept = conform(&generator.fill(kept, 0).await?, schema)?;
-                    }
-                    rows.push(captured.after(target.fit(&self.catalog(), kept)?, &mode)?);
-                }
-                self.executor.tables.spill(&mut rows).await?;
+                self.keep(&mut rows, kept, (&captured, &mode)).await?;
                 self.executor.tables.spill(&mut matches.old).await?;
-                self.advance(batch.num_rows(), rows.is_spilled()).await?;
+                self.advance(batch.num_rows(), rows.added.is_spilled()).await?;
                 if run.key_budget < matches.keys.set_bytes {
                     self.hold(target.record.dataset, true).await?;
                     if may_stop {
@@ -199,9 +206,29 @@ impl Transaction {
                     }
                 }
             }
-            matches.rows.push((first, rows));
+            matches.rows.push(rows);
         }
         Ok(matches)
+    }
+
+    /// Keeps the rows that an action adds or returns for one batch.
+    async fn keep(
+        &self,
+        rows: &mut ActionRows,
+        mut slices: CheckedBatches,
+        (captured, mode): (&Captured<'_>, &SqlMode),
+    ) -> Result<(), Error> {
+        let (tables, mut first) = (&self.executor.tables, 0);
+        while let Some(slice) = slices.try_next().await? {
+            if let Some(all) = captured.after(&slice, first, mode)? {
+                let shown = rows.shown.get_or_insert_default();
+                shown.push(all);
+                tables.spill(shown).await?;
+            }
+            first += slice.num_rows();
+            rows.added.add(tables, slice.into_spool()).await?;
+        }
+        Ok(())
     }
 
     /// Deletes the keys of the old rows, and adds their other rows again. Returns which old rows
@@ -229,7 +256,7 @@ impl Transaction {
             (found, select(all, !&removed).await?)
         };
         self.hide(target, keys, run.change.predicate.clone()).await?;
-        self.add(target, others, run.is_final).await?;
+        self.add(target, Checked::stored(others), run.is_final).await?;
         Ok(found)
     }
 
@@ -237,7 +264,7 @@ impl Transaction {
     async fn add_changed(
         &mut self,
         run: &mut Run<'_>,
-        (rows, keys): (Vec<(usize, Spool)>, &KeyList),
+        (rows, keys): (Vec<ActionRows>, &KeyList),
         found: &BooleanBuffer,
     ) -> Result<(), Error> {
         let Run { target, change, .. } = *run;
@@ -246,29 +273,27 @@ impl Transaction {
         }
         self.depend_on_keys(target.record.dataset, keys).await?;
         run.count += found.count_set_bits();
-        for (action, (first, mut rows)) in change.actions.iter().zip(rows) {
-            let count = rows.len();
-            match action.kind == ActionKind::Insert {
-                true => run.count += count,
-                false => rows = select(rows, found.slice(first, count)).await?,
+        for (action, ActionRows { first, mut added, mut shown }) in change.actions.iter().zip(rows)
+        {
+            let count = added.len();
+            if action.kind == ActionKind::Insert {
+                run.count += count;
+            } else {
+                added = added.select(found.slice(first, count)).await?;
+                if let Some(all) = shown {
+                    shown = Some(select(all, found.slice(first, count)).await?);
+                }
             }
             if change.returning.is_some() {
-                run.shown.append(rows.clone());
-            }
-            if change.returned.is_some() {
-                let own = Vec::from_iter(0..target.schema.fields.len());
-                rows =
-                    sized(size_of_spool(&rows), move || rows.map(|batch| Ok(batch.project(&own)?)))
-                        .await?;
+                run.shown.append(shown.unwrap_or_else(|| Spool::clone(&added)));
             }
             if sets_key(action, &target.schema) {
-                run.with_new_keys.append(rows);
+                run.with_new_keys.add(&self.executor.tables, added).await?;
             } else if action.kind == ActionKind::Update {
-                self.add(target, rows, run.is_final).await?;
+                self.add(target, added, run.is_final).await?;
             }
         }
-        self.executor.tables.spill(&mut run.shown).await?;
-        self.executor.tables.spill(&mut run.with_new_keys).await
+        self.executor.tables.spill(&mut run.shown).await
     }
 }
 
@@ -291,17 +316,19 @@ impl<'a> Captured<'a> {
         (result, Self { schema, values })
     }
 
-    /// Adds them to rows of the table.
-    fn after(&self, rows: RecordBatch, mode: &SqlMode) -> Result<RecordBatch, Error> {
-        let Some(schema) = self.schema else { return Ok(rows) };
+    /// Adds them, if there are any, to the rows of the table for the batch's rows from `first` on.
+    fn after(
+        &self,
+        rows: &RecordBatch,
+        first: usize,
+        mode: &SqlMode,
+    ) -> Result<Option<RecordBatch>, Error> {
+        let Some(schema) = self.schema else { return Ok(None) };
+        let own = self.values.iter().map(|it| it.slice(first, rows.num_rows()));
         let columns =
-            schema.fields.iter().map(|it| &it.name).zip([rows.columns(), &self.values].concat());
-        table_rows(
-            &RecordBatch::try_from_iter(columns).map_err(alluvium_rows::Error::from)?,
-            schema,
-            &[],
-            mode,
-        )
+            schema.fields.iter().map(|it| &it.name).zip(rows.columns().iter().cloned().chain(own));
+        let all = RecordBatch::try_from_iter(columns).map_err(alluvium_rows::Error::from)?;
+        table_rows(&all, schema, &[], mode).map(Some)
     }
 }
 

@@ -24,6 +24,7 @@ use crate::sql::transaction::buffer::{Batches, filtered};
 use crate::tables::upload::Upload;
 use crate::tables::write::is_new;
 use crate::tables::write::key_list::{ENTRY_BYTES, KeyList, key_hashes};
+use crate::tables::write::row_check::Checked;
 use crate::tables::write::spilling::{read_batches, select, sized};
 
 /// The rows up to which a copy of the whole table is cheaper than a seal.
@@ -225,7 +226,7 @@ impl Transaction {
             if *part == Part::Uncommitted {
                 let own = std::mem::take(&mut rewrite.own);
                 let own = if is_changed { select(own, kept).await? } else { own };
-                self.add(rewrite.target, own, rewrite.is_final).await?;
+                self.add(rewrite.target, Checked::stored(own), rewrite.is_final).await?;
             } else if is_changed || rewrite.copies_all {
                 self.remove_part(rewrite, part).await?;
                 Box::pin(self.copy(rewrite, (part, by), searched, &kept)).await?;
@@ -296,7 +297,7 @@ impl Transaction {
             if !target.schema.key_columns.is_empty() {
                 self.executor.tables.add_keys(&mut keys, &target.schema, &rows).await?;
             }
-            self.add(target, rows.into(), rewrite.is_final).await?;
+            self.add(target, Checked::stored(rows.into()), rewrite.is_final).await?;
         }
         if checksum != searched.checksum {
             // An erasure has rewritten the file.

@@ -219,7 +219,7 @@ async fn commit(waiting: Vec<Waiting>) {
         };
         let (rows, read) = (std::mem::take(&mut appender.waiting), appender.read);
         let all = combined.get_or_insert(appender);
-        all.waiting.extend(rows);
+        all.waiting.append(rows);
         // All keys are checked from the oldest read on.
         all.read = all.read.min(read);
         shares.extend(share);

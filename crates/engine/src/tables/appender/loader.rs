@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use alluvium_query::Spool;
 use alluvium_state_machine::record::{LineageRecord, Properties, SequenceRecord};
 use alluvium_state_machine::{Preview, Previewed, catalog};
 use alluvium_types::codec::IDENTITY_FORMAT;
@@ -10,19 +11,19 @@ use alluvium_types::{
     Rejection, Reservation, Role, Schema, SequenceChange, SequenceId, Step,
 };
 use arrow::datatypes::SchemaRef;
-use arrow::record_batch::RecordBatch;
 
 use super::Appender;
 use crate::api::{Caller, RegisterOptions};
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
-use crate::tables::personal;
 use crate::tables::write::activity::Activity;
 use crate::tables::write::key_list::KeyList;
 use crate::tables::write::read_set::ReadSet;
 use crate::tables::write::table_write::TableWrite;
 use crate::tables::write::{WriteSet, is_new};
+
+mod rows;
 
 /// Characters of a source that lineage keeps.
 const SOURCE_CHARS_MAX: usize = 2_048;
@@ -87,6 +88,8 @@ pub struct Loader {
     write: WriteSet,
     /// Whether a retry may become another entry, so that the log cannot recognize it.
     may_differ: bool,
+    /// The rows that were set aside, and that no table has taken yet.
+    rejected: Spool,
 }
 
 impl Tables {
@@ -112,6 +115,7 @@ impl Tables {
             origin,
             write: WriteSet::default(),
             may_differ: false,
+            rejected: Spool::default(),
         }
     }
 
@@ -238,7 +242,7 @@ impl Loader {
         Definitions { properties, sequences }: Definitions,
     ) -> Result<(), Error> {
         self.appender.tables.proposer.who.check_role(Role::Admin)?;
-        self.may_differ = true;
+        (self.may_differ, self.appender.keeps_keys) = (true, true);
         match self.appender.target().await {
             Err(Error::DatasetNotFound { .. }) => {}
             Err(error) => return Err(error),
@@ -414,36 +418,17 @@ impl Loader {
             return Err(Error::Rejected(Rejection::Keyless));
         }
         let mut table = self.appender.take_table()?;
-        table.changes.is_all = self.mode == LoadMode::Replace && !is_new(table.dataset());
+        if self.mode == LoadMode::Replace && !is_new(table.dataset()) {
+            self.check_not_all_rejected()?;
+            table.truncate(false);
+        }
         if let Some(keys) = table.new_keys.take_if(|_| self.mode == LoadMode::Upsert) {
             keys.check_upsert().await?;
         }
-        if self.write.tables.is_empty() || table.changes.is_all || 0 < self.origin.rows {
+        if self.write.tables.is_empty() || table.changes().is_all || 0 < self.origin.rows {
             self.write.last_steps.push(Step::Lineage(table.dataset(), self.origin.clone()));
         }
         self.write.tables.push(table);
-        Ok(())
-    }
-
-    /// Adds rows.
-    ///
-    /// # Errors
-    /// As [`Appender::push`].
-    pub async fn push(&mut self, mut batch: RecordBatch) -> Result<(), Error> {
-        if batch.num_columns() < self.appender.target().await?.schema.fields.len() {
-            batch = Box::pin(self.appender.complete(batch)).await?;
-            self.may_differ |= self.appender.varying.is_some();
-        }
-        self.appender.push(batch.clone()).await?;
-        if self.appender.waiting.is_empty() {
-            for earlier in &mut self.write.tables {
-                Box::pin(earlier.stand_by()).await?;
-            }
-        }
-        if self.origin.rows == 0 {
-            self.origin.personal = personal::detect(&self.appender.target().await?.schema, &batch);
-        }
-        self.origin.rows += batch.num_rows() as u64;
         Ok(())
     }
 
@@ -452,6 +437,7 @@ impl Loader {
     /// # Errors
     /// As [`Appender::finish`]; [`Error::FormatTooOld`] for a replacement during an upgrade.
     pub async fn finish(mut self) -> Result<Loaded, Error> {
+        self.check_rejected_taken()?;
         let tables = self.appender.tables.clone();
         if self.mode == LoadMode::Replace
             || !self.write.tables.is_empty()

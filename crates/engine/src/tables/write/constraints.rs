@@ -8,14 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alluvium_query::{
-    BoundColumns, CHECKED_TABLE, HashJoin, Pending, QueryRequest, Scan, violations,
+    BoundColumns, CHECKED_TABLE, HashJoin, Pending, QueryRequest, Scan, violations, violations_with,
 };
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{Preview, Previewed, View, catalog};
-use alluvium_types::{Constraint, ConstraintKind, LogIndex, Schema};
-use arrow::array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch};
+use alluvium_types::{Constraint, ConstraintKind, DataType, Field, FieldId, LogIndex, Schema};
+use arrow::array::{ArrayRef, AsArray as _, BooleanArray, Int64Array, RecordBatch};
 use arrow::buffer::NullBuffer;
 use arrow::compute::filter_record_batch;
+use arrow::datatypes::Int64Type;
 use arrow::util::display::array_value_to_string;
 use futures::{StreamExt as _, TryStreamExt as _};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
@@ -30,6 +31,8 @@ use crate::tables::write::key_list::KeyList;
 const FILTERED_VALUES_MAX: usize = 256;
 /// The maximum number of characters of a value in an error message.
 const SHOWN_CHARS_MAX: usize = 64;
+/// The column that numbers the rows of a check. No table can have it.
+const POSITION_COLUMN: &str = "_alluvium_position";
 
 /// Encodes the values of a unique constraint, or of some other columns, as keys are.
 #[derive(Debug, Clone)]
@@ -230,29 +233,43 @@ impl Tables {
             ..QueryRequest::at(at)
         };
         let found: Vec<RecordBatch> = self.query.run(query, request).await?.try_collect().await?;
-        let Some(row) = found.iter().find(|it| 0 < it.num_rows()) else { return Ok(()) };
-        let mut values = row.columns().iter();
-        let show = |value: &ArrayRef| match value.is_null(0) {
-            true => "NULL".to_owned(),
-            false => array_value_to_string(value, 0)
-                .unwrap_or_default()
-                .chars()
-                .take(SHOWN_CHARS_MAX)
-                .collect(),
-        };
-        let violated = checks.iter().find_map(|check| {
-            let is_violated = 0 < values.next()?.as_boolean().true_count();
-            let own = Vec::from_iter(values.by_ref().take(check.columns.len()).map(show));
-            is_violated.then(|| {
-                format!("{:?}: ({})=({})", check.name, check.columns.join(", "), own.join(", "))
-            })
-        });
-        let message = format!(
-            "a row of table \"{}\" violates check constraint {}",
-            table.record.name,
-            violated.unwrap_or_default()
-        );
-        Err(alluvium_query::Error::refused("23514", message).into())
+        let Some(rows) = found.iter().find(|it| 0 < it.num_rows()) else { return Ok(()) };
+        Err(violation(table, checks, rows, 0))
+    }
+
+    /// Returns the position of each row that violates a `CHECK`, with its error.
+    pub(crate) async fn violations(
+        &self,
+        rules: &Rules,
+        table: &Target,
+        rows: &RecordBatch,
+    ) -> Result<Vec<(usize, Error)>, Error> {
+        if rules.checks.is_empty() || rows.num_rows() == 0 {
+            return Ok(Vec::new());
+        }
+        let (mut schema, mut columns) = (table.schema.clone(), rows.columns().to_vec());
+        let id = FieldId(schema.fields.iter().map(|it| it.id.0 + 1).max().unwrap_or(1));
+        let name = POSITION_COLUMN.to_owned();
+        schema.fields.push(Field { id, name, data_type: DataType::Int64, nullable: false });
+        columns.push(Arc::new(Int64Array::from(Vec::from_iter((0..).take(rows.num_rows())))));
+        let numbered = RecordBatch::try_new(alluvium_rows::to_arrow(&schema), columns);
+        let numbered = numbered.map_err(alluvium_rows::Error::from)?;
+        let (at, mut pending) = (self.cx.applied(), Pending::default());
+        let columns = BoundColumns { schema, declared_types: rules.declared_types.clone() };
+        pending.bind(CHECKED_TABLE, columns, at, numbered.into());
+        let dialect = pending.mode(self.cx.view())?.dialect;
+        let query = violations_with(CHECKED_TABLE, &rules.checks, dialect, Some(POSITION_COLUMN))?;
+        let (pending, rights) = (Arc::new(pending), self.proposer.who.rights.clone());
+        let request = QueryRequest { pending, rights, ..QueryRequest::at(at) };
+        let (mut output, mut all) = (self.query.run(query, request).await?, Vec::new());
+        while let Some(found) = output.try_next().await? {
+            let positions = found.column(found.num_columns() - 1).as_primitive::<Int64Type>();
+            for (row, position) in positions.values().iter().enumerate() {
+                let position = usize::try_from(*position).expect("it numbers rows in memory");
+                all.push((position, violation(table, &rules.checks, &found, row)));
+            }
+        }
+        Ok(all)
     }
 
     /// Refuses the admitted rows if they repeat a unique value, also one of the table. Without
@@ -326,6 +343,33 @@ impl Tables {
         }
         Ok(())
     }
+}
+
+/// Returns the error for a row of the result of [`violations`].
+fn violation(table: &Target, checks: &[Constraint], found: &RecordBatch, row: usize) -> Error {
+    let mut values = found.columns().iter();
+    let show = |value: &ArrayRef| match value.is_null(row) {
+        true => "NULL".to_owned(),
+        false => array_value_to_string(value, row)
+            .unwrap_or_default()
+            .chars()
+            .take(SHOWN_CHARS_MAX)
+            .collect(),
+    };
+    let violated = checks.iter().find_map(|check| {
+        let flags = values.next()?;
+        let is_violated = flags.is_valid(row) && flags.as_boolean().value(row);
+        let own = Vec::from_iter(values.by_ref().take(check.columns.len()).map(show));
+        is_violated.then(|| {
+            format!("{:?}: ({})=({})", check.name, check.columns.join(", "), own.join(", "))
+        })
+    });
+    let message = format!(
+        "a row of table \"{}\" violates check constraint {}",
+        table.record.name,
+        violated.unwrap_or_default()
+    );
+    alluvium_query::Error::refused("23514", message).into()
 }
 
 fn scan_of(table: &Target) -> Scan {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use alluvium_query::{Hashes, Part, Spool};
 use alluvium_rows::KeyEncoder;
 use alluvium_types::Schema;
-use alluvium_types::limits::UNCHANGED_KEYS_MAX;
+use alluvium_types::limits::{KEY_BYTES_MAX, UNCHANGED_KEYS_MAX};
 use arrow::array::{ArrayRef, AsArray, BinaryArray, BinaryBuilder};
 use arrow::record_batch::RecordBatch;
 use futures::TryStreamExt;
@@ -24,7 +24,8 @@ pub(crate) const ENTRY_BYTES: usize = 64;
 pub(crate) struct KeyList {
     encoded: Spool,
     pub(crate) hashes: Hashes,
-    /// The memory that a set of them would take.
+    /// The memory that a set of them would take. It is `usize::MAX` if no tombstone can hold one of
+    /// them, as earlier versions allowed, so that their rows are removed by a rewrite.
     pub(crate) set_bytes: usize,
 }
 
@@ -62,7 +63,11 @@ impl KeyList {
 
     fn extend(&mut self, keys: BinaryArray) {
         self.hashes.extend(keys.iter().flatten().map(xxh3_128));
-        self.set_bytes += keys.value_data().len() + keys.iter().len() * ENTRY_BYTES;
+        let bytes = match keys.offsets().lengths().any(|length| KEY_BYTES_MAX < length) {
+            true => usize::MAX,
+            false => keys.value_data().len() + keys.iter().len() * ENTRY_BYTES,
+        };
+        self.set_bytes = self.set_bytes.saturating_add(bytes);
         self.encoded.push(
             RecordBatch::try_from_iter([("key", Arc::new(keys) as ArrayRef)])
                 .expect("one column has one length"),

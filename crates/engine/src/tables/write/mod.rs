@@ -6,10 +6,12 @@
 
 pub(crate) mod activity;
 pub(crate) mod constraints;
+mod key_guard;
 pub(crate) mod key_list;
 mod lookup;
 pub(crate) mod read_set;
 pub(crate) mod retry;
+pub(crate) mod row_check;
 pub(crate) mod spilling;
 pub(crate) mod table_write;
 pub(crate) mod validation;
@@ -33,6 +35,7 @@ use crate::tables::ddl::Tables;
 use crate::tables::upload::Upload;
 use crate::tables::write::activity::Activity;
 use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::row_check::Checked;
 use crate::tables::write::spilling::read_groups;
 use crate::tables::write::table_write::TableWrite;
 
@@ -87,8 +90,8 @@ impl WriteSet {
                 for earlier in &mut self.tables[..if is_large { nth } else { 0 }] {
                     earlier.stand_by().await?;
                 }
-                self.tables[nth].stage(tables, &group, is_large).await?;
                 let rows = group.iter().map(RecordBatch::num_rows).sum();
+                self.tables[nth].stage(tables, Checked::stored(group), is_large).await?;
                 activity.advance(tables, rows, is_large).await?;
             }
         }
@@ -185,6 +188,9 @@ impl Tables {
                 || write.tables.iter().any(|table| table.new_keys.is_some())
             {
                 return Box::pin(self.commit_new_keys(caller, write, reads, activity)).await;
+            }
+            if write.is_blind_delete(reads) {
+                return Box::pin(self.commit_blind_delete(caller, write, reads, activity)).await;
             }
             let entry = write.entry(self, reads, activity).await?;
             for table in &write.tables {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_query::{ChangedRows, Pending, threshold};
+use alluvium_query::{ChangedRows, Pending, Spool, threshold};
 use alluvium_raft::Leadership;
 use alluvium_rows::{KeyEncoder, Piece, slice_bytes, split};
 use alluvium_state_machine::Preview;
@@ -27,6 +27,7 @@ use crate::tables::write::constraints::{Lookup, Rules};
 use crate::tables::write::is_new;
 use crate::tables::write::key_list::KeyList;
 use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::row_check::Checked;
 
 /// What frame and header add to the body of an entry with rows.
 const ENVELOPE_BYTES_MAX: u64 = 512;
@@ -39,7 +40,7 @@ pub(crate) struct TableWrite {
     /// The table as the write leaves it.
     pub(crate) target: Target,
     /// The changes, without the rows that are staged already.
-    pub(crate) changes: ChangedRows,
+    pub(super) changes: ChangedRows,
     /// Whether a step of the write gives the table other columns than it was registered with.
     pub(crate) is_altered: bool,
     /// Lets the rows of a new or altered table be sealed before the commit.
@@ -90,6 +91,37 @@ impl TableWrite {
 
     pub(crate) fn dataset(&self) -> DatasetKey {
         self.target.record.dataset
+    }
+
+    pub(crate) fn changes(&self) -> &ChangedRows {
+        &self.changes
+    }
+
+    /// Adds rows, in memory.
+    pub(crate) fn push(&mut self, rows: Checked<RecordBatch>) {
+        self.changes.rows.push(rows.into_inner());
+    }
+
+    /// Adds rows, and spills them if they are many.
+    pub(crate) async fn add(&mut self, tables: &Tables, rows: Checked<Spool>) -> Result<(), Error> {
+        self.changes.rows.append(rows.into_inner());
+        tables.spill(&mut self.changes.rows).await
+    }
+
+    /// Sets the keys whose rows it deletes, and the predicate that has found them all, if one has.
+    pub(crate) fn hide(&mut self, keys: BTreeSet<Vec<u8>>, predicate: Option<String>) {
+        (self.changes.hidden, self.changes.predicate) = (Arc::new(keys), predicate);
+    }
+
+    /// Deletes all committed rows. With `is_copied`, it adds the unchanged ones again.
+    pub(crate) fn truncate(&mut self, is_copied: bool) {
+        self.changes.is_all = true;
+        self.changes.is_copied |= is_copied;
+    }
+
+    /// Takes the table's changes from a transaction, which has checked each row that it added.
+    pub(crate) fn take_changes(&mut self, transaction: &Pending) {
+        self.changes = transaction.of(self.dataset()).cloned().unwrap_or_default();
     }
 
     pub(crate) fn rules(&mut self, tables: &Tables) -> Result<&mut Rules, Error> {
@@ -151,10 +183,10 @@ impl TableWrite {
     pub(crate) async fn stage(
         &mut self,
         tables: &Tables,
-        rows: &[RecordBatch],
+        rows: Checked<Vec<RecordBatch>>,
         is_large: bool,
     ) -> Result<(), Error> {
-        let Some(rows) = joined(rows)? else { return Ok(()) };
+        let Some(rows) = rows.joined()?.map(Checked::into_inner) else { return Ok(()) };
         self.confirm(tables).await?;
         self.admit(tables, std::slice::from_ref(&rows)).await?;
         tables.await_backlog().await?;

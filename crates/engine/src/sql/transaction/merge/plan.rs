@@ -357,13 +357,13 @@ impl<'a> Planner<'a> {
 
     /// Computes the generated columns again: the other side may have added one.
     async fn regenerate(&self, table: &Target, changes: &mut RowChanges) -> Result<(), Error> {
-        let generator = self.executor.tables.generator(&self.merged(), table)?;
-        if generator.is_empty() {
+        let check = self.executor.tables.row_check(&self.merged(), table)?.keeping_keys(true);
+        if !check.has_generated() {
             return Ok(());
         }
-        let mut batches = read_batches(std::mem::take(&mut changes.rows));
+        let mut batches = check.stream(read_batches(std::mem::take(&mut changes.rows)));
         while let Some(rows) = batches.try_next().await? {
-            changes.rows.push(generator.refill(rows).await?);
+            changes.rows.push(rows.into_inner());
             self.executor.tables.spill(&mut changes.rows).await?;
         }
         Ok(())
@@ -388,9 +388,11 @@ impl<'a> Planner<'a> {
         let mut incomplete = read_batches(std::mem::take(&mut changes.incomplete));
         while let Some(rows) = incomplete.try_next().await? {
             let given = rows.project(&positions).map_err(alluvium_rows::Error::from)?;
-            let rows = Box::pin(self.executor.complete_rows(&intake, &given)).await?;
-            changes.rows.push(alluvium_rows::conform(&rows, &table.schema)?);
-            self.executor.tables.spill(&mut changes.rows).await?;
+            let mut slices = intake.complete(&self.executor.tables, given);
+            while let Some(rows) = slices.try_next().await? {
+                changes.rows.push(alluvium_rows::conform(&rows, &table.schema)?);
+                self.executor.tables.spill(&mut changes.rows).await?;
+            }
         }
         Ok(())
     }
