@@ -40,6 +40,15 @@ pub(crate) fn with_fields(schema: &Schema, fields: Vec<Field>) -> Schema {
     Schema { fields, key_columns }
 }
 
+/// Returns a schema in which some columns can be NULL, as they are in the rows that omit them.
+pub(crate) fn with_nullable(schema: &Schema, columns: &[String]) -> Schema {
+    let mut schema = schema.clone();
+    for field in &mut schema.fields {
+        field.nullable |= columns.contains(&field.name);
+    }
+    schema
+}
+
 impl Alignment {
     /// Its schema lacks those of the `defaulted` columns that have no source.
     pub(crate) fn new(

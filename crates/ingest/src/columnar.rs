@@ -9,7 +9,7 @@ use std::io::{BufReader, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use alluvium_rows::{to_arrow, vector};
+use alluvium_rows::{omitted, to_arrow, vector};
 use alluvium_types::Schema;
 use arrow::array::{Array as _, RecordBatch};
 use arrow::compute::concat_batches;
@@ -267,7 +267,16 @@ impl ColumnarBatches {
         format: Format,
         (schema, defaulted): (&Schema, &[String]),
     ) -> Result<Self, Error> {
-        let alignment = Alignment::of_columns(file, &decoder.schema(), schema, defaulted)?;
+        let (columns, mut masked) = (decoder.schema(), defaulted.to_vec());
+        masked.retain(|name| columns.column_with_name(&omitted::mask_name(name)).is_some());
+        let mut schema = crate::align::with_nullable(schema, &masked);
+        schema.fields.extend(masked.iter().map(|name| alluvium_types::Field {
+            id: alluvium_types::FieldId(0),
+            name: omitted::mask_name(name),
+            data_type: alluvium_types::DataType::Boolean,
+            nullable: false,
+        }));
+        let alignment = Alignment::of_columns(file, &columns, &schema, defaulted)?;
         Ok(Self { decoder, name: file.source.name(), format, alignment, rest: None, rows: 0 })
     }
 
@@ -300,7 +309,12 @@ impl ColumnarBatches {
             self.rows += batch.num_rows() as u64;
             let joined = concat_batches(&to_arrow(self.alignment.schema()), &good);
             let (name, format) = (self.name.clone(), self.format);
-            return joined.map(Some).map_err(|source| Error::Arrow { name, format, source });
+            let (rows, masks) =
+                omitted::split(joined.map_err(|source| Error::Arrow { name, format, source })?);
+            let at = Location::Row(self.rows);
+            return omitted::join(rows, masks)
+                .map(Some)
+                .map_err(|source| Error::Rows { at, source });
         }
     }
 
@@ -319,7 +333,10 @@ impl ColumnarBatches {
             Err(Error::Damaged { name: self.name.clone(), format: self.format, row: first })
         });
         match converted {
-            Ok(batch) => good.push(batch),
+            Ok(batch) => {
+                rejects.note((first..).take(rows).map(|row| (Location::Row(row), None)));
+                good.push(batch);
+            }
             Err(error) if 1 < rows && rejects.is_on() && is_of_one_row(&error) => {
                 let half = rows / 2;
                 self.align(&batch.slice(0, half), first, rejects, good)?;

@@ -107,8 +107,10 @@ impl CsvBatches {
             }
             match self.ready.pop_front().transpose()? {
                 None => return Ok(None),
-                Some(Converted::Batch(batch, bad)) if batch.num_rows() == 0 && bad.is_empty() => {}
-                Some(Converted::Batch(batch, bad)) => {
+                Some(Converted::Batch(batch, bad, _))
+                    if batch.num_rows() == 0 && bad.is_empty() => {}
+                Some(Converted::Batch(batch, bad, origins)) => {
+                    rejects.note(origins.into_iter());
                     bad.into_iter().try_for_each(|row| rejects.add(row.reason, || row.text))?;
                     return Ok(Some(batch));
                 }

@@ -128,7 +128,7 @@ pub enum Error {
     /// A JSON object with columns that the dataset does not have.
     #[error("{at}: columns do not exist in the table: {}", list(.columns))]
     UnknownAt { at: Location, columns: Vec<String>, known: Vec<String> },
-    /// A key of a column with a default, which the first objects of a pipe lack.
+    /// A key that the first objects of a pipe lack. No reader returns this: each row can have it.
     #[error("{at}: column {column:?} is given here, but was left to its default in earlier rows")]
     LateKey { at: Location, column: String },
     /// Columns that rows must have and the file lacks.

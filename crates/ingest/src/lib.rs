@@ -1,6 +1,7 @@
 //! Readers that turn Parquet, CSV, JSON, Arrow IPC and Excel files into Arrow batches.
 //!
-//! Every batch from a [`Reader`] has exactly the columns of its schema. No value is truncated, and
+//! Every batch from a [`Reader`] has exactly the columns of its schema, apart from
+//! [`Options::defaulted`]. No value is truncated, and
 //! only float and vector columns round. A bad row is an error that names its line (or row) and
 //! column, unless the caller collects such rows. No input makes a reader panic or hold more than a
 //! sample and a few batches per thread, except that a workbook is read into memory.
@@ -58,6 +59,6 @@ pub use infer::{Inferred, infer_schema, infer_schema_with, infer_table};
 pub use limits::{BATCH_BYTES, BATCH_ROWS, RECORD_BYTES_MAX, SAMPLE_BYTES};
 pub use options::{DateOrder, DecimalMark, Encoding, InvalidOption, Options, Separator};
 pub use reader::{Progress, Reader, open, open_with};
-pub use rejected::Rejected;
+pub use rejected::{Rejected, RowOrigin};
 pub use source::{Format, Input, Source};
 pub use text_column::TextColumn;

@@ -1,9 +1,11 @@
 //! JSON objects as batches. At most one batch is in memory.
 
+use alluvium_rows::omitted;
 use alluvium_types::{Field, Schema};
 use arrow::array::RecordBatch;
+use arrow::buffer::BooleanBuffer;
 
-use crate::align::{Alignment, column_names};
+use crate::align::{Alignment, column_names, with_fields, with_nullable};
 use crate::builder::Builder;
 use crate::files::DataFile;
 use crate::json::parse_object;
@@ -20,16 +22,21 @@ pub(crate) struct JsonBatches {
     name: String,
     stream: Stream,
     objects: Objects,
+    schema: Schema,
+    /// Of the same columns, which can be NULL where they have a default.
     alignment: Alignment,
     positions: Positions,
     /// By column, the partition value for an object that lacks it.
     defaults: Vec<Option<String>>,
-    /// The columns that are left to their defaults.
-    omitted: Vec<String>,
+    /// By column, whether an object that lacks it leaves it to the table's default.
+    is_defaulted: Vec<bool>,
     /// The object that was read last, and its line or row.
     object: Vec<u8>,
     number: u64,
 }
+
+/// The values of a column, and for each row whether it omits its value.
+type Column = (Builder, Vec<bool>);
 
 impl JsonBatches {
     pub(crate) fn open(
@@ -41,22 +48,21 @@ impl JsonBatches {
         let sample = opened.sample()?;
         let (objects, mut fields) =
             (Objects::of(opened.format, &sample.bytes), schema.fields.clone());
-        let mut omitted = Vec::new();
-        if !options.defaulted.is_empty() {
-            let is_defaulted = |field: &Field| {
-                options.defaulted.contains(&field.name)
-                    && !file.partitions.iter().any(|it| fold(&it.column) == fold(&field.name))
-            };
-            let text = (
-                Objects::of(opened.format, &sample.bytes),
-                sample.or_whole(&file.source, options)?.0,
-            );
-            omitted = without_key(text, schema, schema.fields.iter().map(is_defaulted).collect());
-            fields.retain(|field| !omitted.contains(&field.name));
+        let mut defaulted = options.defaulted.clone();
+        defaulted.retain(|name| file.partitions.iter().all(|it| fold(&it.column) != fold(name)));
+        if !defaulted.is_empty()
+            && let (text, true) = sample.or_whole(&file.source, options)?
+        {
+            let wanted = schema.fields.iter().map(|it| defaulted.contains(&it.name)).collect();
+            let unused =
+                without_key((Objects::of(opened.format, &sample.bytes), text), schema, wanted);
+            fields.retain(|it| !unused.contains(&it.name) || unused.len() == schema.fields.len());
         }
-        let schema = &crate::align::with_fields(schema, fields);
-        let (Opened { name, stream, .. }, positions) = (opened, Positions::of(schema));
-        let alignment = Alignment::new(file, &column_names(schema), schema, &[])?;
+        let schema = with_fields(schema, fields);
+        let (Opened { name, stream, .. }, positions) = (opened, Positions::of(&schema));
+        let relaxed = with_nullable(&schema, &defaulted);
+        let alignment = Alignment::new(file, &column_names(&schema), &relaxed, &[])?;
+        let is_defaulted = schema.fields.iter().map(|it| defaulted.contains(&it.name)).collect();
         let mut defaults = vec![None; schema.fields.len()];
         for partition in &file.partitions {
             if let Some(position) = positions.find(&partition.column) {
@@ -68,17 +74,18 @@ impl JsonBatches {
             name,
             stream,
             objects,
+            schema,
             alignment,
             positions,
             defaults,
-            omitted,
+            is_defaulted,
             object,
             number: 0,
         })
     }
 
     pub(crate) fn schema(&self) -> &Schema {
-        self.alignment.schema()
+        &self.schema
     }
 
     pub(crate) fn next(&mut self, rejects: &mut Rejects) -> Result<Option<RecordBatch>, Error> {
@@ -93,10 +100,12 @@ impl JsonBatches {
             (*number, count, bytes) = (at.number(), count + 1, bytes + object.len());
             let tried = trial.iter_mut().try_for_each(|trial| self.push_object(trial, at));
             match tried.and_then(|()| self.push_object(&mut builders, at)) {
-                Ok(()) => places.push(at),
+                Ok(()) => {
+                    rejects.note(std::iter::once_with(|| (at, Some(self.text()))));
+                    places.push(at);
+                }
                 Err(error) => {
-                    rejects
-                        .add(error, || Some(String::from_utf8_lossy(&self.object).trim().into()))?;
+                    rejects.add(error, || Some(self.text()))?;
                     trial = Some(self.builders());
                 }
             }
@@ -105,17 +114,26 @@ impl JsonBatches {
             return Ok(None);
         }
         let locate = |row: usize| places.get(row).copied().unwrap_or(Location::Row(self.number));
-        let columns = builders.into_iter().map(|builder| builder.finish(locate(0)));
-        let columns = columns.collect::<Result<Vec<_>, _>>()?;
-        self.alignment.batch(&columns, places.len(), locate).map(Some)
+        let (mut columns, mut masks) = (Vec::new(), omitted::Masks::new());
+        for ((builder, mask), field) in builders.into_iter().zip(&self.schema.fields) {
+            columns.push(builder.finish(locate(0))?);
+            masks.push((field.name.clone(), BooleanBuffer::from(mask)));
+        }
+        let rows = self.alignment.batch(&columns, places.len(), locate)?;
+        omitted::join(rows, masks).map(Some).map_err(|source| Error::Rows { at: locate(0), source })
     }
 
-    fn builders(&self) -> Vec<Builder> {
-        self.alignment.schema().fields.iter().map(Builder::new).collect()
+    /// Returns the object that was read last.
+    fn text(&self) -> String {
+        String::from_utf8_lossy(&self.object).trim().into()
     }
 
-    fn push_object(&self, builders: &mut [Builder], at: Location) -> Result<(), Error> {
-        let (object, schema) = (parse_object(&self.object, at)?, self.alignment.schema());
+    fn builders(&self) -> Vec<Column> {
+        self.schema.fields.iter().map(|field| (Builder::new(field), Vec::new())).collect()
+    }
+
+    fn push_object(&self, builders: &mut [Column], at: Location) -> Result<(), Error> {
+        let (object, schema) = (parse_object(&self.object, at)?, &self.schema);
         let (mut values, mut unknown) = (vec![None; builders.len()], Vec::new());
         for (key, value) in &object {
             match self.positions.find(key).map(|position| values[position].replace(value)) {
@@ -124,19 +142,19 @@ impl JsonBatches {
                 None => unknown.push(key.to_string()),
             }
         }
-        if let Some(column) =
-            self.omitted.iter().find(|name| unknown.iter().any(|key| fold(key) == fold(name)))
-        {
-            return Err(Error::LateKey { at, column: column.clone() });
-        }
         if !unknown.is_empty() {
             return Err(Error::UnknownAt { at, columns: unknown, known: column_names(schema) });
         }
-        for (column, (builder, field)) in builders.iter_mut().zip(&schema.fields).enumerate() {
+        for (column, ((builder, mask), field)) in
+            builders.iter_mut().zip(&schema.fields).enumerate()
+        {
+            if self.is_defaulted[column] {
+                mask.push(values[column].is_none());
+            }
             let (pushed, text) = match (values[column], &self.defaults[column]) {
                 (Some(value), _) => (builder.push_json(value, field), value.text()),
                 (None, Some(text)) => (builder.push_text(text), text.as_str()),
-                (None, None) => (builder.push_null(field), ""),
+                (None, None) => (builder.push_null(&self.alignment.schema().fields[column]), ""),
             };
             pushed.map_err(|fault| fault.at(at, field, text))?;
         }

@@ -20,7 +20,8 @@ pub struct Options {
     pub keep_empty_rows: bool,
     /// The unquoted CSV fields that mean NULL, besides the empty one.
     pub nulls: Option<Vec<String>>,
-    /// The columns with a default. The batches lack those of them that the file lacks.
+    /// The columns with a default. The batches lack those of them that the file lacks. Where only
+    /// some JSON objects lack one, their batch says so as in [`alluvium_rows::omitted`].
     pub defaulted: Vec<String>,
     /// The decimal mark of numbers in CSV.
     pub decimal: Option<DecimalMark>,

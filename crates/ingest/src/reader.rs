@@ -12,7 +12,7 @@ use crate::encoding::Detected;
 use crate::files::DataFile;
 use crate::infer::{columnar_schema, own_text_schema};
 use crate::ndjson::JsonBatches;
-use crate::rejected::{Rejected, Rejects};
+use crate::rejected::{Rejected, Rejects, RowOrigin};
 use crate::source::Source;
 use crate::{Error, Format, Options};
 
@@ -89,7 +89,8 @@ impl Reader {
                 (batches.schema().clone(), Batches::Columnar(batches))
             }
         };
-        let (rejects, is_over, ahead) = (Rejects(options.rejects_rows.then(Vec::new)), false, None);
+        let rejects = Rejects { rows: options.rejects_rows.then(Vec::new), origins: Vec::new() };
+        let (is_over, ahead) = (false, None);
         Ok(Self {
             batches,
             format,
@@ -157,7 +158,13 @@ impl Reader {
     /// Returns the rows that were set aside since the last call, with [`Options::rejects_rows`].
     /// Call it after each batch, which may then have no rows.
     pub fn take_rejected(&mut self) -> Vec<Rejected> {
-        self.rejects.0.as_mut().map(std::mem::take).unwrap_or_default()
+        self.rejects.rows.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Returns the origin of each row of the last batch, with [`Options::rejects_rows`].
+    #[must_use]
+    pub fn origins(&self) -> &[RowOrigin] {
+        &self.rejects.origins
     }
 }
 
@@ -171,11 +178,15 @@ impl Iterator for Reader {
         if self.is_over {
             return None;
         }
+        self.rejects.origins.clear();
         let next = match &mut self.batches {
             Batches::Csv(batches) => batches.next(&mut self.rejects),
             Batches::Json(batches) => batches.next(&mut self.rejects),
             Batches::Columnar(batches) => batches.next(&mut self.rejects),
         };
+        let next = next.and_then(|batch| {
+            batch.map(|batch| self.rejects.without_long_keys(&self.schema, batch)).transpose()
+        });
         self.is_over = !matches!(next, Ok(Some(_)));
         next.transpose()
     }

@@ -263,12 +263,14 @@ impl Session {
         appender: &mut Option<Appender>,
     ) -> Result<u64, Stop> {
         let Some(rows) = rows else { return Ok(0) };
-        let batch = self.node.copied_rows(intake, &texts(&rows, intake.columns())).await?;
-        match (appender, &mut self.block) {
-            (Some(appender), _) => appender.push(batch).await?,
-            (None, Block::Open(open)) => open.transaction.append(intake.name(), &batch)?,
-            (None, Block::None | Block::Failed(_)) => {
-                unreachable!("nothing ends a transaction while rows are copied")
+        let mut batches = self.node.copied_batches(intake, texts(&rows, intake.columns()));
+        while let Some(batch) = batches.next().await.transpose()? {
+            match (&mut *appender, &mut self.block) {
+                (Some(appender), _) => appender.push(batch).await?,
+                (None, Block::Open(open)) => open.transaction.append(intake.name(), &batch)?,
+                (None, Block::None | Block::Failed(_)) => {
+                    unreachable!("nothing ends a transaction while rows are copied")
+                }
             }
         }
         Ok(rows.len() as u64)

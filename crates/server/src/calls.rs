@@ -29,6 +29,7 @@ mod imports;
 mod indexes;
 mod inspection;
 mod profiles;
+pub(crate) mod rejects;
 mod script;
 mod search;
 mod statements;
@@ -241,7 +242,9 @@ impl Calls {
         let found = found.map_err(|error| self.failed(&error))?;
         let defaulted_columns =
             self.node.defaulted_columns(found.dataset).map_err(|error| self.failed(&error))?;
-        Ok(v1::Dataset { defaulted_columns, ..self.described(&found)? })
+        let checks_rows =
+            self.node.checks_rows(found.dataset).map_err(|error| self.failed(&error))?;
+        Ok(v1::Dataset { defaulted_columns, checks_rows, ..self.described(&found)? })
     }
 
     fn described(&self, table: &DatasetInfo) -> Result<v1::Dataset, Status> {

@@ -100,6 +100,7 @@ pub(crate) async fn append_file(
     let appended = async {
         let (schema, mut options) = (appender.schema().await?, options.clone());
         options.defaulted = appender.defaulted_columns().await?;
+        appender.limit_bytes(STREAM_LIMITS.memory_bytes);
         if let Err(error) = push_file(&mut appender, file, &options, &schema).await {
             if let WriteError::Status(_) = error {
                 // The file was judged by these columns.

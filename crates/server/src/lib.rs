@@ -41,6 +41,7 @@ mod transport;
 
 pub use alluvium_listen::Encryption;
 pub use calls::Calls;
+pub use calls::rejects::ORIGIN_COLUMNS;
 pub use error::Error;
 pub use health::count_dropped_log_line;
 pub use serving::{ServeOptions, Server};

@@ -6,16 +6,19 @@
 use std::fs::File;
 use std::io::Seek as _;
 use std::os::fd::AsRawFd as _;
+use std::sync::Arc;
 
 use alluvium_engine::search::Embed;
 use alluvium_ingest::{Format, Options, Source};
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
+use alluvium_rows::omitted::mask_name;
 use alluvium_server::Calls;
 use alluvium_server::convert::vectors_given;
 use alluvium_server::limits::{EMBED_TEXTS_MAX, REQUEST_BYTES_MAX};
 use alluvium_types::Schema;
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch, new_null_array};
+use arrow::datatypes::{DataType, Field, Schema as ArrowSchema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
 
@@ -64,11 +67,15 @@ pub(super) async fn spool(
     spooled.fields.retain(|field| {
         input.field(&field.name).is_none() || reader.schema().field(&field.name).is_some()
     });
+    let is_json = matches!(reader.format(), Format::Json | Format::Ndjson);
+    let mut masked = options.defaulted.clone();
+    masked.retain(|name| is_json && reader.schema().field(name).is_some());
+    let columns = with_masks(&alluvium_rows::to_arrow(&spooled), &masked);
     let mut file =
         tempfile::tempfile().map_err(|error| Failure::io("create a temporary file", &error))?;
     let (loading, mut rows) = (Loading::start(), 0);
     let embedding = async {
-        let writer = StreamWriter::try_new_buffered(&file, &alluvium_rows::to_arrow(&spooled));
+        let writer = StreamWriter::try_new_buffered(&file, &columns);
         let mut writer = writer.map_err(spool_failure)?;
         while let Some(mut rest) = reader.next().transpose().map_err(refused)? {
             while 0 < rest.num_rows() {
@@ -78,7 +85,7 @@ pub(super) async fn spool(
                 let response = backend.read(request, Calls::embed, LakeClient::embed).await?;
                 let vectors: Vec<_> = response.vectors.into_iter().map(|it| it.values).collect();
                 let chunk = embed.with_vectors(schema, &chunk, &vectors)?;
-                writer.write(&chunk).map_err(spool_failure)?;
+                writer.write(&padded(&chunk, &columns)?).map_err(spool_failure)?;
                 rows += chunk.num_rows() as u64;
                 loading.advance(reader.progress(), rows);
             }
@@ -91,6 +98,31 @@ pub(super) async fn spool(
     note(&format!("embedded {} in {seconds:.2} s ({})", counted(rows, "row"), rate(rows, seconds)));
     file.rewind().map_err(|error| Failure::io("read the temporary file", &error))?;
     Ok(Spool(file))
+}
+
+/// Returns the columns of a spool in which any row can omit the values of `masked`.
+fn with_masks(table: &ArrowSchema, masked: &[String]) -> SchemaRef {
+    let own = table.fields().iter().map(|it| it.as_ref().clone().with_nullable(true));
+    let masks = masked.iter().map(|it| Field::new(mask_name(it), DataType::Boolean, false));
+    Arc::new(ArrowSchema::new(Vec::from_iter(own.chain(masks))))
+}
+
+/// Gives rows the columns and masks of their spool that they lack.
+fn padded(rows: &RecordBatch, spool: &SchemaRef) -> Result<RecordBatch, Failure> {
+    let (count, fields) = (rows.num_rows(), spool.fields());
+    let column = |field: &Field| -> ArrayRef {
+        let masked = fields.iter().find(|it| mask_name(it.name()) == *field.name());
+        match (rows.column_by_name(field.name()), masked) {
+            (Some(values), _) => Arc::clone(values),
+            (None, Some(masked)) => {
+                let is_omitted = rows.column_by_name(masked.name()).is_none();
+                Arc::new(BooleanArray::from(vec![is_omitted; count]))
+            }
+            (None, None) => new_null_array(field.data_type(), count),
+        }
+    };
+    RecordBatch::try_new(Arc::clone(spool), fields.iter().map(|it| column(it)).collect())
+        .map_err(spool_failure)
 }
 
 /// Removes the first rows of `rest`, as many as one request can hold.
@@ -111,9 +143,7 @@ fn spool_failure(error: ArrowError) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use arrow::array::{ArrayRef, StringArray};
+    use arrow::array::StringArray;
 
     use super::*;
 

@@ -209,7 +209,8 @@ impl Load<'_> {
         }
         let (files, mut options) = (self.inputs.files.clone(), options.clone());
         options.defaulted.clone_from(&table.defaulted_columns);
-        let files = Files { table: table.name.clone(), schema, files, options };
+        let sends_origins = options.rejects_rows && table.checks_rows;
+        let files = Files { table: table.name.clone(), schema, files, options, sends_origins };
         let (mode, source) = (self.arguments.mode, &self.inputs.sources.join(", "));
         let rejects = match &self.arguments.rejects {
             Some(name) => Some(self.rejects_table(name).await?),
@@ -236,7 +237,8 @@ impl Load<'_> {
         for table in created {
             self.warn_of_dot(&table.name).await;
         }
-        Ok((written, summary.get().map_or(0, |it| it.rejects.count)))
+        let rejected = written.rejected + summary.get().map_or(0, |it| it.rejects.count);
+        Ok((written, rejected))
     }
 
     /// Warns if the dot in the name of a new table does not follow a schema.

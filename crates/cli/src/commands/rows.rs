@@ -68,7 +68,8 @@ pub(super) async fn load(
         None => None,
     };
     let source = spool.as_ref().map_or(source, embedding::Spool::source);
-    let files = Files { table: dataset.name.clone(), schema, files: vec![source.into()], options };
+    let (table, files) = (dataset.name.clone(), vec![source.into()]);
+    let files = Files { table, schema, files, options, sends_origins: false };
     let how = (Write::Plain { upsert }, arguments.condition);
     let (written, _) = write(&files, how, &dataset, backend, settings).await?;
     let record = vec![("index", json!(written.index)), ("rows", json!(written.rows))];

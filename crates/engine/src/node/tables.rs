@@ -27,6 +27,20 @@ impl Node {
         Ok(alluvium_state_machine::catalog::optional_columns(self.cx().view(), table)?)
     }
 
+    /// Returns whether a table may refuse a row whose values have its columns' types. It checks no
+    /// privilege.
+    ///
+    /// # Errors
+    /// If the metadata cannot be read.
+    #[doc(hidden)]
+    pub fn checks_rows(&self, table: alluvium_types::DatasetKey) -> Result<bool, Error> {
+        use alluvium_state_machine::catalog::{constraints, declared_types};
+        use alluvium_types::ConstraintKind::{Check, Generated};
+        let view = self.cx().view();
+        Ok(constraints(view, table)?.iter().any(|it| matches!(it.kind, Check(_) | Generated(_)))
+            || !declared_types(view, &alluvium_types::Object::Dataset(table))?.is_empty())
+    }
+
     pub(super) fn tables(&self) -> Tables {
         let (proposer, inventory, cx) = self.handles();
         let query = match proposer.names().branch() {

@@ -12,7 +12,7 @@ use crate::csv_records::Block;
 use crate::csv_values::Spellings;
 use crate::infer::CsvTypes;
 use crate::text::Fault;
-use crate::{Error, Location, Options, Rejected};
+use crate::{Error, Location, Options, Rejected, RowOrigin};
 
 /// What all threads need to convert the blocks of a file.
 pub(super) struct Converter {
@@ -25,7 +25,8 @@ pub(super) struct Converter {
 }
 
 pub(super) enum Converted {
-    Batch(RecordBatch, Vec<Rejected>),
+    /// With the origins of its rows, if bad rows are set aside.
+    Batch(RecordBatch, Vec<Rejected>, Vec<RowOrigin>),
     /// The block has a value that only the rest of the file can explain.
     Ambiguous(Block),
 }
@@ -49,7 +50,8 @@ impl Converter {
             if is_valid {
                 let batch =
                     self.alignment.batch(&columns, block.rows.len(), |row| line_of(&block, row))?;
-                return Ok(Converted::Batch(batch, block.rejected));
+                let origins = if self.options.rejects_rows { block.origins() } else { Vec::new() };
+                return Ok(Converted::Batch(batch, block.rejected, origins));
             }
         }
     }

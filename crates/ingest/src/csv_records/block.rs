@@ -1,6 +1,6 @@
 //! A block of CSV records that are split into fields. Any thread can convert it to a batch.
 
-use crate::{Error, Location, Rejected};
+use crate::{Error, Location, Rejected, RowOrigin};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Quoting {
@@ -117,6 +117,11 @@ impl Block {
     #[inline]
     pub(super) fn is_empty(&self, row: &Row) -> bool {
         self.cells(row).all(|cell| !cell.is_quoted && cell.text.trim_ascii().is_empty())
+    }
+
+    pub(crate) fn origins(&self) -> Vec<RowOrigin> {
+        let text = |row: &Row| self.text[row.start..row.end].to_owned();
+        self.rows.iter().map(|row| (Location::Line(row.line), Some(text(row)))).collect()
     }
 
     /// Moves the rows on these lines to `rejected`. The first error of a row counts.

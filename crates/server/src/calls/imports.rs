@@ -82,19 +82,30 @@ impl Calls {
     ) -> Result<v1::LoadResponse, E> {
         let (mut load, no_table) =
             (None, || invalid("the first message of a load must be a table"));
+        let mut rejected = 0;
         while let Some(part) = parts.next().await.transpose()? {
             match part {
-                Either::Left(table) => load = Some(Box::pin(self.begin_table(load, table)).await?),
+                Either::Left(table) => {
+                    let (caller, mut loader) = Box::pin(self.begin_table(load, table)).await?;
+                    rejected += match Box::pin(super::rejects::record(&mut loader)).await {
+                        Ok(count) => count,
+                        Err(error) => {
+                            return Err(error.into_status(&self.node, &caller).await.into());
+                        }
+                    };
+                    load = Some((caller, loader));
+                }
                 Either::Right(batch) => {
                     let (caller, loader) = load.as_mut().ok_or_else(no_table)?;
-                    let pushed = Box::pin(loader.push(batch)).await;
-                    self.done(caller, pushed).await?;
+                    if let Err(error) = Box::pin(super::rejects::push(loader, batch)).await {
+                        return Err(error.into_status(&self.node, caller).await.into());
+                    }
                 }
             }
         }
         let (caller, loader) = load.ok_or_else(no_table)?;
         let loaded = Box::pin(loader.finish()).await;
-        Ok(loaded_to(self.done(&caller, loaded).await?))
+        Ok(v1::LoadResponse { rejected, ..loaded_to(self.done(&caller, loaded).await?) })
     }
 
     async fn begin_table(
@@ -270,7 +281,7 @@ pub(super) fn loaded_to(
     Loaded { index, rows, personal, suggested_view, .. }: Loaded,
 ) -> v1::LoadResponse {
     let personal_columns = personal.into_iter().map(|(name, _)| name).collect();
-    v1::LoadResponse { index: index.0, rows, personal_columns, suggested_view }
+    v1::LoadResponse { index: index.0, rows, personal_columns, suggested_view, rejected: 0 }
 }
 
 fn imported_to(imported: Imported) -> v1::ImportResponse {

@@ -5,6 +5,7 @@
 use alluvium_engine::{Caller, Error, Isolation, Node};
 use arrow_flight::sql::server::PeekableFlightDataStream;
 use arrow_flight::sql::{CommandStatementIngest, TableExistsOption, TableNotExistOption};
+use futures::StreamExt as _;
 use tonic::Status;
 
 use super::catalog::{CATALOG, PUBLIC};
@@ -85,8 +86,10 @@ async fn append(node: &Node, name: &str, incoming: &mut Incoming) -> Result<u64,
                 }
             };
             count += batch.num_rows() as u64;
-            let rows = Box::pin(node.copied_rows(intake, &batch)).await.map_err(failed)?;
-            appender.push(rows).await.map_err(failed)?;
+            let mut slices = node.copied_batches(intake, batch);
+            while let Some(rows) = slices.next().await {
+                appender.push(rows.map_err(failed)?).await.map_err(failed)?;
+            }
         }
     }
     if 0 < count {

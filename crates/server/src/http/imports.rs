@@ -151,7 +151,7 @@ pub(super) async fn import(call: Call) -> HandlerResult {
     };
     let v1::ImportResponse { loaded, position, created, columns, losses, tables } =
         call.calls.import(request).await?;
-    let v1::LoadResponse { index, rows, personal_columns, suggested_view } =
+    let v1::LoadResponse { index, rows, personal_columns, suggested_view, .. } =
         loaded.unwrap_or_default();
     let column = |v1::ImportedColumn { name, source_type, r#type, key }| ImportedColumn {
         name,

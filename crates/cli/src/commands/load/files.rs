@@ -8,7 +8,7 @@ use alluvium_types::Schema;
 use arrow::array::RecordBatch;
 
 use super::drift;
-use super::rejects::Rejects;
+use super::rejects::{Rejects, with_origins};
 use crate::failure::Failure;
 use crate::terminal::Loading;
 
@@ -24,6 +24,8 @@ pub(crate) struct Files {
     pub(crate) schema: Schema,
     pub(crate) files: Vec<DataFile>,
     pub(crate) options: Options,
+    /// Whether the rows say where they are from, so that the server can set bad ones aside.
+    pub(crate) sends_origins: bool,
 }
 
 /// What is known once all files are read.
@@ -84,19 +86,16 @@ impl Files {
     ) -> Result<Summary, Failure> {
         let total = Some(self.files.iter().map(size_of).sum()).filter(|total| 0 < *total);
         let (mut summary, mut before, mut rows) = (Summary::default(), 0, 0);
-        let mut columns = None;
         for file in &self.files {
             let failed = |error| self.failure(file, error);
             let mut reader =
                 alluvium_ingest::open_with(file, &self.schema, &self.options).map_err(failed)?;
-            if columns.get_or_insert_with(|| reader.schema().clone()) != reader.schema() {
-                let what =
-                    "leaves other columns to their defaults than the first file; load it by itself";
-                return Err(Failure::check(format!("{} {what}", file.name())));
-            }
             let size = size_of(file);
-            while let Some(batch) = reader.next().transpose().map_err(failed)? {
+            while let Some(mut batch) = reader.next().transpose().map_err(failed)? {
                 summary.rejects.add(&file.name(), reader.take_rejected())?;
+                if self.sends_origins {
+                    batch = with_origins(&batch, &file.name(), reader.origins());
+                }
                 rows += batch.num_rows() as u64;
                 loading.advance(
                     Progress { done: before + share(reader.progress(), size), total },

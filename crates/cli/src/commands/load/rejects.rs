@@ -3,10 +3,12 @@
 use std::fs::File;
 use std::io::Write as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-use alluvium_ingest::{Format, Rejected, Source};
+use alluvium_ingest::{Format, Rejected, RowOrigin, Source};
+use alluvium_server::ORIGIN_COLUMNS;
 use alluvium_types::{DataType, Field, FieldId, Schema};
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
@@ -37,6 +39,27 @@ pub(super) fn schema() -> Schema {
     Schema { fields, key_columns: Vec::new() }
 }
 
+/// Returns rows with their origins, which the server records for those that it sets aside.
+pub(super) fn with_origins(rows: &RecordBatch, file: &str, origins: &[RowOrigin]) -> RecordBatch {
+    let lines = origins.iter().map(|it| i64::try_from(it.0.number()).ok());
+    let own: [ArrayRef; 3] = [
+        Arc::new(StringArray::from(vec![file; origins.len()])),
+        Arc::new(lines.collect::<Int64Array>()),
+        Arc::new(origins.iter().map(|it| it.1.as_deref().map(shortened)).collect::<StringArray>()),
+    ];
+    let (mut fields, mut columns) = (rows.schema_ref().fields().to_vec(), rows.columns().to_vec());
+    for (name, values) in ORIGIN_COLUMNS.into_iter().zip(own) {
+        fields.push(arrow::datatypes::Field::new(name, values.data_type().clone(), true).into());
+        columns.push(values);
+    }
+    RecordBatch::try_new(Arc::new(arrow::datatypes::Schema::new(fields)), columns)
+        .expect("each row has its origin")
+}
+
+fn shortened(record: &str) -> &str {
+    &record[..record.floor_char_boundary(RECORD_BYTES_MAX)]
+}
+
 impl Rejects {
     pub(super) fn add(&mut self, name: &str, rows: Vec<Rejected>) -> Result<(), Failure> {
         if rows.is_empty() {
@@ -44,7 +67,7 @@ impl Rejects {
         }
         let failed = |error| Failure::io("write rejected rows to a temporary file", &error);
         let line = |Rejected { at, reason, text, .. }: &Rejected| {
-            let record = text.as_ref().map(|it| &it[..it.floor_char_boundary(RECORD_BYTES_MAX)]);
+            let record = text.as_deref().map(shortened);
             let row = json!({
                 "file": name,
                 "line": at.number(),

@@ -71,7 +71,8 @@ impl Load<'_> {
     ) -> Result<(), Failure> {
         let Some(source) = rejects.source() else { return Ok(()) };
         let (schema, files) = (schema_of(table)?, vec![source.into()]);
-        let files = Files { table: table.name.clone(), schema, files, options: Options::default() };
+        let (name, options) = (table.name.clone(), Options::default());
+        let files = Files { table: name, schema, files, options, sends_origins: false };
         let how = (Write::Plain { upsert: false }, Condition::default());
         let Err(failure) = rows::write(&files, how, table, self.backend, self.settings).await
         else {
