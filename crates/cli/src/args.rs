@@ -203,6 +203,7 @@ pub(crate) enum Command {
     /// It cannot be undone. It also covers every table that ever had this name and has the same
     /// key, even if renamed, dropped or on a branch, and their clones and sources, but no backup.
     #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium erase people --key 42 --dry-run",
         "alluvium erase people --key 42 -o json",
         "alluvium erase people --keys-from requests.csv --no-wait",
     ))]

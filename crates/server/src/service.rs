@@ -149,6 +149,7 @@ lake! {
     drop_and_purge(v1::DatasetRequest) -> v1::WriteResponse;
     diff_branch(v1::DiffBranchRequest) -> v1::DiffBranchResponse;
     erase(v1::EraseRequest) -> v1::Erasure;
+    preview_erasure(v1::EraseRequest) -> v1::ErasurePreview;
     get_erasure(v1::ErasureRequest) -> v1::Erasure;
     verify_erasure(v1::ErasureRequest) -> v1::Erasure;
     load(Streaming<v1::LoadRequest>) -> v1::LoadResponse;

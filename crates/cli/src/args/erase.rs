@@ -22,6 +22,9 @@ pub(crate) struct Erase {
     /// Return once the rows are deleted; the server continues the erasure
     #[arg(long)]
     pub(crate) no_wait: bool,
+    /// List the tables and count the rows that would be erased, and change nothing
+    #[arg(long, conflicts_with = "no_wait")]
+    pub(crate) dry_run: bool,
 }
 
 #[derive(Debug, Subcommand)]

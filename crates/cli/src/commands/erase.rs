@@ -19,7 +19,7 @@ use crate::args::{Condition, Erase, Erasure};
 use crate::backend::Backend;
 use crate::config::Settings;
 use crate::failure::Failure;
-use crate::output::{Format, Record, print_record};
+use crate::output::{Format, Record, print_record, print_records};
 use crate::retry::{Backoff, with_retries};
 use crate::terminal::{counted, note};
 
@@ -33,12 +33,19 @@ pub(super) async fn run(
     settings: &Settings,
 ) -> Result<(), Failure> {
     let (erasure, waits) = match (&arguments.command, &arguments.name) {
+        (Some(_), _) if arguments.dry_run => {
+            return Err(Failure::usage("--dry-run takes a table and keys, not a subcommand"));
+        }
+        (None, Some(name)) if arguments.dry_run => {
+            return preview(request_of(name, &arguments, backend).await?, backend, settings).await;
+        }
         (Some(Erasure::Verify { receipt }), None) => {
             return verify(receipt, backend, settings).await;
         }
         (Some(Erasure::Status { id, wait }), None) => (get(*id, backend).await?, *wait),
         (None, Some(name)) => {
-            (begin((name, &arguments), backend, settings).await?, !arguments.no_wait)
+            let request = request_of(name, &arguments, backend).await?;
+            (begin(request, backend, settings).await?, !arguments.no_wait)
         }
         (Some(_), Some(_)) | (None, None) => {
             return Err(Failure::usage("specify either a table or a subcommand"));
@@ -53,11 +60,11 @@ pub(super) async fn run(
     print_record(settings.output, &receipt_of(&erasure, settings.output))
 }
 
-async fn begin(
-    (name, arguments): (&str, &Erase),
+async fn request_of(
+    name: &str,
+    arguments: &Erase,
     backend: &Backend,
-    settings: &Settings,
-) -> Result<v1::Erasure, Failure> {
+) -> Result<v1::EraseRequest, Failure> {
     let dataset = backend.dataset(name, None).await?;
     if dataset.key_columns.is_empty() {
         return Err(alluvium_engine::Error::Rejected(Rejection::Keyless).into());
@@ -67,10 +74,39 @@ async fn begin(
     let batches = arguments.keys_from.as_deref().map(|path| keys_in_file(path, &dataset));
     let stream = stream_of(&batches.transpose()?.unwrap_or_default());
     let arrow_stream = stream.map_err(alluvium_rows::Error::from)?.into();
+    Ok(v1::EraseRequest { caller: None, name: name.to_owned(), keys: keys.collect(), arrow_stream })
+}
+
+async fn preview(
+    request: v1::EraseRequest,
+    backend: &Backend,
+    settings: &Settings,
+) -> Result<(), Failure> {
+    const FIELDS: [&str; 5] = ["table", "branch", "dropped", "rows", "versions"];
+    let send =
+        || backend.read(request.clone(), Calls::preview_erasure, LakeClient::preview_erasure);
+    let tables = with_retries(Backoff::STANDARD, true, send).await?.tables;
+    let record = |it: &v1::ErasedTable| {
+        let values = [
+            json!(it.table),
+            json!(it.branch),
+            json!(it.dropped),
+            json!(it.rows),
+            json!(it.versions),
+        ];
+        FIELDS.into_iter().zip(values).collect::<Record>()
+    };
+    print_records(settings.output, &FIELDS, &Vec::from_iter(tables.iter().map(record)))
+}
+
+async fn begin(
+    request: v1::EraseRequest,
+    backend: &Backend,
+    settings: &Settings,
+) -> Result<v1::Erasure, Failure> {
     let caller = caller(settings, Condition { expected_index: None });
     let caller = Some(caller_to(&in_session(caller, backend, command_ttl(settings)).await?));
-    let request =
-        v1::EraseRequest { caller, name: name.to_owned(), keys: keys.collect(), arrow_stream };
+    let request = v1::EraseRequest { caller, ..request };
     let send = || backend.write(request.clone(), Calls::erase, LakeClient::erase);
     with_retries(Backoff::STANDARD, true, send).await
 }

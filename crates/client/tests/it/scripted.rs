@@ -374,6 +374,10 @@ impl Lake for Scripted {
         not_scripted()
     }
 
+    async fn preview_erasure(&self, _: Request<v1::EraseRequest>) -> Answers<v1::ErasurePreview> {
+        not_scripted()
+    }
+
     async fn get_erasure(&self, _: Request<v1::ErasureRequest>) -> Answers<v1::Erasure> {
         not_scripted()
     }

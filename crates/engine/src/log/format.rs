@@ -95,6 +95,11 @@ impl Proposer {
         Ok(IDENTITY_FORMAT <= self.usable_format()?)
     }
 
+    pub(crate) async fn can_erase_across_keys(&self) -> Result<bool, Error> {
+        Box::pin(self.refresh_format()).await?;
+        Ok(DEPENDENCY_FORMAT <= self.usable_format()?)
+    }
+
     /// Returns whether writes may name their keys. An ordinary write must not end a single node's
     /// option of returning to the first release, so there something else has to raise the format.
     pub(crate) fn can_write_by_key(&self) -> Result<bool, Error> {

@@ -1,10 +1,11 @@
 //! The calls of erasure.
 
 use alluvium_engine::TombstoneKeys;
-use alluvium_engine::erasure::{Erasure, ReplacedFile};
+use alluvium_engine::erasure::{ErasedTable, Erasure, ReplacedFile};
 use alluvium_proto::v1;
 use alluvium_rows::{StreamLimits, decode_stream};
 use alluvium_types::LogIndex;
+use bytes::Bytes;
 use tonic::Status;
 
 use super::{Calls, invalid};
@@ -17,19 +18,43 @@ impl Calls {
     /// As [`alluvium_engine::Node::erase`].
     pub async fn erase(&self, request: v1::EraseRequest) -> Result<v1::Erasure, Status> {
         let v1::EraseRequest { caller, name, keys, arrow_stream } = request;
-        let keys = match (keys.is_empty(), arrow_stream.is_empty()) {
+        let (caller, keys) = (convert::caller_from(caller), self.erased_keys(keys, &arrow_stream)?);
+        let begun = self.node.erase(&caller, &name, keys).await;
+        self.done(&caller, begun).await.map(message)
+    }
+
+    /// Lists what an erasure would remove.
+    ///
+    /// # Errors
+    /// As [`alluvium_engine::Node::preview_erasure`].
+    pub async fn preview_erasure(
+        &self,
+        request: v1::EraseRequest,
+    ) -> Result<v1::ErasurePreview, Status> {
+        let keys = self.erased_keys(request.keys, &request.arrow_stream)?;
+        let found = self.node.preview_erasure(&request.name, keys).await;
+        let table = |ErasedTable { table, branch, is_dropped, rows, versions, .. }| {
+            v1::ErasedTable { table, branch, dropped: is_dropped, rows, versions }
+        };
+        let tables = found.map_err(|error| self.failed(&error))?;
+        Ok(v1::ErasurePreview { tables: tables.into_iter().map(table).collect() })
+    }
+
+    fn erased_keys(
+        &self,
+        keys: Vec<v1::TextKey>,
+        arrow_stream: &Bytes,
+    ) -> Result<TombstoneKeys, Status> {
+        Ok(match (keys.is_empty(), arrow_stream.is_empty()) {
             (_, true) => TombstoneKeys::Texts(keys.into_iter().map(|key| key.values).collect()),
             (true, false) => {
-                let decoded = decode_stream(&arrow_stream, StreamLimits::standard());
+                let decoded = decode_stream(arrow_stream, StreamLimits::standard());
                 TombstoneKeys::Batches(decoded.map_err(|error| self.failed(&error.into()))?.1)
             }
             (false, false) => {
                 return Err(invalid("an erasure takes text keys or an Arrow stream, not both"));
             }
-        };
-        let caller = convert::caller_from(caller);
-        let begun = self.node.erase(&caller, &name, keys).await;
-        self.done(&caller, begun).await.map(message)
+        })
     }
 
     /// Reports the progress or the receipt of an erasure.

@@ -52,6 +52,26 @@ pub(crate) struct Erasure {
     problems: Vec<String>,
 }
 
+/// What an erasure would remove.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct ErasurePreview {
+    tables: Vec<ErasedTable>,
+}
+
+/// A table that an erasure would cover.
+#[derive(Debug, Serialize, ToSchema)]
+struct ErasedTable {
+    table: String,
+    /// Null for `main`.
+    branch: Option<String>,
+    /// Whether it is dropped, and not yet purged.
+    dropped: bool,
+    /// The rows that it would lose now.
+    rows: u64,
+    /// The versions of rows that its whole history would lose, including those.
+    versions: u64,
+}
+
 /// An object that had erased rows.
 #[derive(Debug, Serialize, ToSchema)]
 struct ReplacedFile {
@@ -91,16 +111,32 @@ fn id_of(call: &Call) -> Result<u64, Problem> {
         .map_err(|_not_a_number| invalid("the ID of an erasure is a log index"))?)
 }
 
-pub(super) async fn erase(call: Call) -> HandlerResult {
+fn request_of(call: &Call) -> Result<v1::EraseRequest, Problem> {
     let Erase { keys } = call.document()?;
     let text =
         |key: Vec<KeyValue>| v1::TextKey { values: key.into_iter().map(|it| it.0).collect() };
-    let request = v1::EraseRequest {
-        caller: call.caller()?,
+    Ok(v1::EraseRequest {
         name: call.named.clone(),
         keys: keys.into_iter().map(text).collect(),
         ..v1::EraseRequest::default()
+    })
+}
+
+pub(super) async fn preview(call: Call) -> HandlerResult {
+    let preview = call.calls.preview_erasure(request_of(&call)?).await?;
+    let table = |v1::ErasedTable { table, branch, dropped, rows, versions }| ErasedTable {
+        table,
+        branch,
+        dropped,
+        rows,
+        versions,
     };
+    let preview = ErasurePreview { tables: preview.tables.into_iter().map(table).collect() };
+    Ok(answer(StatusCode::OK, call.calls.node().applied().0, &preview))
+}
+
+pub(super) async fn erase(call: Call) -> HandlerResult {
+    let request = v1::EraseRequest { caller: call.caller()?, ..request_of(&call)? };
     let erasure = call.calls.erase(request).await?;
     Ok(respond(&call, StatusCode::ACCEPTED, erasure))
 }

@@ -182,8 +182,11 @@ fn present_keys(
     let present = history.present();
     let selector = erased.select(&history, &present.schema);
     let selector = selector.filter(|_| !present.schema.key_columns.is_empty());
+    // A clone has only the history of its source, which is checked too.
+    let change = history.entries.windows(2).rfind(|it| !it[0].schema.has_key_of(&it[1].schema));
+    let keyed_at = change.map(|pair| pair[1].since);
     let actual = match (selector.as_ref().is_some_and(|it| it.is_requested), table.dropped) {
-        (true, _) => present.since,
+        (true, _) => keyed_at.filter(|at| table.dataset.incarnation.0 < at.0).unwrap_or_default(),
         (false, true) => table.floor,
         (false, false) => catalog::counters(draft.view(), table.dataset)?.changed_at,
     };

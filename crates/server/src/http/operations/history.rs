@@ -2,7 +2,7 @@
 
 use futures::FutureExt as _;
 
-use super::{COMMAND, Operation, Parameter, READ, json, plain};
+use super::{COMMAND, Operation, Parameter, READ, READ_BY_POST, json, plain};
 use crate::http::{dataset_types, erasure, history};
 
 pub(super) static OPERATIONS: &[Operation] = &[
@@ -40,6 +40,15 @@ pub(super) static OPERATIONS: &[Operation] = &[
         gives: &[(202, &[json::<erasure::Erasure>()])],
         call: |call| erasure::erase(call).boxed(),
         ..COMMAND
+    },
+    Operation {
+        path: "/catalog/datasets/by-name/{name}/erase/preview",
+        name: "previewErasure",
+        summary: "Lists the tables and counts the rows that an erasure would remove. It changes nothing.",
+        takes: &[json::<erasure::Erase>()],
+        gives: &[(200, &[json::<erasure::ErasurePreview>()])],
+        call: |call| erasure::preview(call).boxed(),
+        ..READ_BY_POST
     },
     Operation {
         path: "/erasures/{erasure}",
