@@ -32,6 +32,7 @@ mod assignment;
 pub(crate) mod bytea;
 mod casts;
 pub(crate) mod checked_sum;
+mod comparability;
 mod counts;
 mod dialect;
 pub(crate) mod documents;

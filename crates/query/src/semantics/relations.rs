@@ -36,7 +36,7 @@ pub(super) fn type_node(
             let [left, right] =
                 [&join.left, &join.right].map(|side| Scope::over(vec![Arc::clone(side)], typing));
             for (one, other) in &mut join.on {
-                is_changed |= left.compare(&mut [left.operand(one), right.operand(other)]);
+                is_changed |= left.compare(&mut [left.operand(one), right.operand(other)])?;
             }
             LogicalPlan::Join(join)
         }

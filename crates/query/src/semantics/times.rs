@@ -22,7 +22,6 @@ use super::function::Function;
 use super::keys::{INTERVAL, length};
 use super::operand::{Kind, Operand, Scope};
 use super::rewrite::{replace, type_of};
-use super::unsupported;
 
 pub(super) const NANOS_PER_DAY: i128 = 86_400_000_000_000;
 const UNITS: [TimeUnit; 4] =
@@ -382,19 +381,6 @@ impl Scope<'_> {
             _ => AsDouble.call(vec![units]),
         };
         true
-    }
-}
-
-/// Refuses `day > 2024-01-31`, which DataFusion takes for a comparison with day number 1992.
-pub(super) fn check_quoted(operands: &[Operand<'_>]) -> PlanResult<()> {
-    let is_difference = |operand: &Operand<'_>| {
-        operand.kind == Kind::Integer
-            && matches!(operand.expr, Expr::BinaryExpr(_))
-            && !operand.expr.any_column_refs()
-    };
-    match operands.iter().any(is_date) && operands.iter().any(is_difference) {
-        true => Err(unsupported("comparing a date with a number; write DATE '2024-01-31'")),
-        false => Ok(()),
     }
 }
 

@@ -25,7 +25,7 @@ use super::numbers::{
 use super::operand::{Kind, Operand, Scope, has};
 use super::rewrite::{compared, edit_children, edit_expressions, replace};
 use super::vectors::unify_vectors;
-use super::{arrays, relations, rows, subqueries, times, windows};
+use super::{arrays, comparability, relations, rows, subqueries, times, windows};
 use crate::functions::aggregate::Aggregate;
 
 /// What typing needs to know of a statement.
@@ -110,9 +110,8 @@ impl Scope<'_> {
 
     /// Types a node whose children are typed.
     pub(super) fn type_node(&self, expr: &mut Expr) -> PlanResult<bool> {
-        let mut operands = self.operands(compared(expr));
-        times::check_quoted(&operands)?;
-        let is_compared = self.compare(&mut operands);
+        self.check_comparing_call(expr)?;
+        let is_compared = self.compare(&mut self.operands(compared(expr)))?;
         let is_typed = match expr {
             Expr::BinaryExpr(binary) if binary.op == Operator::StringConcat => {
                 self.type_cast(&mut binary.left, &DataType::Utf8)
@@ -150,8 +149,9 @@ impl Scope<'_> {
     }
 
     /// Gives operands that are compared a type in which the comparison is exact.
-    pub(super) fn compare(&self, operands: &mut [Operand<'_>]) -> bool {
-        unify_vectors(operands) || compare_numbers(operands) || self.compare_times(operands)
+    pub(super) fn compare(&self, operands: &mut [Operand<'_>]) -> PlanResult<bool> {
+        comparability::check(operands.iter().map(|it| &it.data_type))?;
+        Ok(unify_vectors(operands) || compare_numbers(operands) || self.compare_times(operands))
     }
 
     /// Types the arguments of an aggregate or a window function.

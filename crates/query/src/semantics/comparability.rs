@@ -1,0 +1,70 @@
+//! Refuses to compare a date, time, timestamp or interval with a number.
+//!
+//! DataFusion would take the number for a count of days or other units, so that `day < 20200101`,
+//! written without quotes, would be true for every date.
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::Expr;
+
+use super::operand::Scope;
+use super::rewrite::type_of;
+use crate::error::Error;
+use crate::functions::QUALIFIER;
+
+impl Scope<'_> {
+    /// Checks a call that compares its arguments, or their elements, with one another.
+    pub(super) fn check_comparing_call(&self, expr: &Expr) -> PlanResult<()> {
+        let Expr::ScalarFunction(call) = expr else { return Ok(()) };
+        let count = match call.name().trim_start_matches(QUALIFIER) {
+            "greatest" | "least" | "nullif" => call.args.len(),
+            "array_except" | "array_has" | "array_has_all" | "array_has_any"
+            | "array_intersect" | "array_position" | "array_positions" | "array_remove"
+            | "array_remove_all" | "array_remove_n" | "array_replace" | "array_replace_all"
+            | "array_replace_n" => 2,
+            _ => return Ok(()),
+        };
+        let types = call.args.iter().take(count).map(|it| type_of(it, &self.schema));
+        check(&Vec::from_iter(types))
+    }
+}
+
+/// Checks the types of values that are compared with one another.
+pub(super) fn check<'a>(types: impl IntoIterator<Item = &'a DataType>) -> PlanResult<()> {
+    let types = Vec::from_iter(types.into_iter().map(innermost));
+    let time = types.iter().find(|it| it.is_temporal());
+    if let Some(time) = time.filter(|_| types.iter().any(|it| it.is_numeric())) {
+        let (name, example) = match time {
+            DataType::Date32 | DataType::Date64 => ("a date", "2024-01-31"),
+            DataType::Timestamp(..) => ("a timestamp", "2024-01-31 12:00"),
+            DataType::Time32(_) | DataType::Time64(_) => ("a time", "12:00"),
+            _ => ("an interval", "1 day"),
+        };
+        let message =
+            format!("comparing {name} with a number is not allowed; use quotes, as in '{example}'");
+        return Err(Error::refused("42883", message).into());
+    }
+    let rows = Vec::from_iter(
+        types.iter().filter_map(|it| if let DataType::Struct(row) = it { Some(row) } else { None }),
+    );
+    let Some((first, others)) = rows.split_first() else { return Ok(()) };
+    // Structs with the same field names are matched by name, and others by position.
+    for other in others {
+        let is_by_name = first.iter().all(|it| other.find(it.name()).is_some());
+        for (own, at_place) in first.iter().zip(other.iter()) {
+            let named = other.find(own.name()).filter(|_| is_by_name);
+            check([own.data_type(), named.map_or(at_place, |it| it.1).data_type()])?;
+        }
+    }
+    Ok(())
+}
+
+fn innermost(data_type: &DataType) -> &DataType {
+    match data_type {
+        DataType::List(it) | DataType::LargeList(it) | DataType::FixedSizeList(it, _) => {
+            innermost(it.data_type())
+        }
+        DataType::Dictionary(_, values) => innermost(values),
+        other => other,
+    }
+}
