@@ -1,10 +1,11 @@
 //! `CREATE INDEX`, `ALTER INDEX` and `DROP INDEX`.
 
 use alluvium_query::IndexStatement;
-use alluvium_state_machine::catalog;
+use alluvium_state_machine::{View, catalog};
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{
-    CatalogChange, Command, DataType, DatasetKey, IndexChange, IndexFault, IndexMethod, LogIndex,
-    Maintenance, NewIndex, Outcome, PolicySetting, Rejection, Role, Step, TextFormat, Transaction,
+    CatalogChange, Command, DataType, IndexChange, IndexFault, IndexMethod, LogIndex, Maintenance,
+    NewIndex, Outcome, PolicySetting, Rejection, Role, Step, TextFormat, Transaction,
 };
 
 use crate::api::Caller;
@@ -49,6 +50,9 @@ impl SqlExecutor {
                 let table = self.proposer.target(&table).await?;
                 let dataset = table.record.dataset;
                 notice = notice_of(&index);
+                if self.needs_schema_names(self.proposer.names(), &table, &index)? {
+                    Box::pin(self.proposer.require_format(DEPENDENCY_FORMAT)).await?;
+                }
                 match self.lance_step(&table, &index)? {
                     Some(step) => {
                         let condition = caller
@@ -63,18 +67,16 @@ impl SqlExecutor {
                     None => Command::Maintenance(Maintenance::CreateIndex { dataset, index }),
                 }
             }
-            IndexStatement::Alter { name, change, if_exists } => {
-                match self.table_of_index(&name)? {
-                    Some(dataset) => {
-                        Command::Maintenance(Maintenance::AlterIndex { dataset, name, change })
-                    }
-                    None if if_exists => return done(at, 0),
-                    None => {
-                        let reason = IndexFault::NotFound;
-                        return Err(Error::Rejected(Rejection::Index { name, reason }));
-                    }
+            IndexStatement::Alter { name, table, change, if_exists, .. } => match table {
+                Some(dataset) => {
+                    Command::Maintenance(Maintenance::AlterIndex { dataset, name, change })
                 }
-            }
+                None if if_exists => return done(at, 0),
+                None => {
+                    let reason = IndexFault::NotFound;
+                    return Err(Error::Rejected(Rejection::Index { name, reason }));
+                }
+            },
         };
         let index = self.proposer.propose(caller, command, &[]).await?.index;
         self.session.iter().zip(notice).for_each(|(session, notice)| session.notify(notice));
@@ -100,10 +102,24 @@ impl SqlExecutor {
         Ok(is_needed.then_some(Step::Catalog(change)))
     }
 
-    /// Returns the table that has an index, if it is on this branch.
-    fn table_of_index(&self, name: &str) -> Result<Option<DatasetKey>, Error> {
-        let view = self.proposer.names();
-        let Some(dataset) = catalog::index_named(view, name)? else { return Ok(None) };
-        Ok((catalog::branch_of(view, dataset)?.as_deref() == view.branch()).then_some(dataset))
+    /// Returns whether a new index needs format 15, in which its name belongs to a schema. In an
+    /// older format, an index of another schema would be taken for it.
+    pub(super) fn needs_schema_names(
+        &self,
+        view: &dyn View,
+        table: &Target,
+        index: &NewIndex,
+    ) -> Result<bool, Error> {
+        if is_temporary(table.record.name.as_str()) || DEPENDENCY_FORMAT <= catalog::format(view)? {
+            return Ok(false);
+        }
+        let schema = catalog::index_schema(view, &table.record)?;
+        let mut is_needed = schema.is_some() && self.cx.is_single_node();
+        if let Some(name) = &index.name {
+            for other in catalog::tables_with_index(view, name)? {
+                is_needed |= catalog::index_schema(view, &other)? != schema;
+            }
+        }
+        Ok(is_needed)
     }
 }

@@ -5,8 +5,7 @@ use datafusion::sql::sqlparser::tokenizer::Token;
 
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    Constraint, ConstraintKind, IndexChange, IndexSetting, NewIndex, Recall, TEMPORARY_SCHEMA,
-    TuningChange,
+    ConstraintKind, DatasetKey, IndexChange, IndexSetting, NewIndex, Recall, TuningChange,
 };
 
 use super::ddl::Ddl;
@@ -17,14 +16,16 @@ use crate::parse::cursor::{Cursor, words};
 use crate::parse::statement::Statement;
 use crate::parse::{Relation, normalized};
 use crate::plan::Planner;
-use crate::schemas;
 use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
 
 mod create;
+mod lookup;
 mod reindex;
 pub(crate) mod tuning;
 
 use create::ParsedCreate;
+use lookup::{Lookup, Purpose};
 use reindex::ParsedReindex;
 pub(super) use reindex::copy_of;
 
@@ -42,6 +43,11 @@ pub enum IndexStatement {
     Alter {
         /// The index.
         name: String,
+        /// Its table, unless the catalog has no such index.
+        table: Option<DatasetKey>,
+        /// The schemas that were searched first. A transaction may have created the index in one
+        /// of them, which the catalog does not show.
+        missed: Vec<String>,
         /// What changes.
         change: IndexChange,
         /// Do nothing if there is no such index.
@@ -54,8 +60,22 @@ pub enum IndexStatement {
 pub(crate) enum ParsedIndex {
     Create(Box<ParsedCreate>),
     Reindex(ParsedReindex),
-    Evaluation { name: String, if_exists: bool, table: Vec<Ident> },
-    Alter { schema: Option<Ident>, statement: IndexStatement },
+    Evaluation {
+        name: Relation,
+        if_exists: bool,
+        set: Vec<Ident>,
+    },
+    Alter {
+        name: Relation,
+        change: IndexChange,
+        if_exists: bool,
+    },
+    /// `DROP INDEX name ON table`.
+    DropOn {
+        name: String,
+        table: Vec<Ident>,
+        if_exists: bool,
+    },
 }
 
 impl ParsedIndex {
@@ -85,9 +105,14 @@ fn alter(words: &mut Cursor<'_>, verb: &str) -> Result<ParsedIndex, Error> {
     if if_exists {
         words.expect("EXISTS")?;
     }
-    let relation = Relation { parts: words.name()? };
-    let name = relation.parts.last().map(normalized).unwrap_or_default();
+    let name = Relation { parts: words.name()? };
     let change = if verb == "DROP" {
+        if let [own] = &name.parts[..]
+            && words.take("ON")
+        {
+            let (name, table) = (normalized(own), words.name()?);
+            return Ok(ParsedIndex::DropOn { name, table, if_exists });
+        }
         if words.sign(&Token::Comma) {
             return Err(unsupported("dropping several indexes in one statement"));
         }
@@ -98,7 +123,7 @@ fn alter(words: &mut Cursor<'_>, verb: &str) -> Result<ParsedIndex, Error> {
     } else if words.take("TUNE") {
         IndexChange::Tuning(tuning::request(words)?)
     } else if words.take_all(&["SET", "EVALUATION"]) {
-        return Ok(ParsedIndex::Evaluation { name, if_exists, table: words.name()? });
+        return Ok(ParsedIndex::Evaluation { name, if_exists, set: words.name()? });
     } else if words.take_all(&["DROP", "EVALUATION"]) {
         IndexChange::Tuning(TuningChange::Evaluation(None))
     } else if words.take("SET") {
@@ -116,8 +141,7 @@ fn alter(words: &mut Cursor<'_>, verb: &str) -> Result<ParsedIndex, Error> {
     } else {
         return Err(words.expected("SET, TUNE, DROP EVALUATION, PROMOTE TRIAL or ROLLBACK"));
     };
-    let schema = relation.parts.into_iter().nth_back(1);
-    Ok(ParsedIndex::Alter { schema, statement: IndexStatement::Alter { name, change, if_exists } })
+    Ok(ParsedIndex::Alter { name, change, if_exists })
 }
 
 /// Reads `(name = value, ..)`, in lowercase.
@@ -186,52 +210,73 @@ impl Planner {
         scope: &QueryScope,
     ) -> Result<Change, Error> {
         match parsed {
-            ParsedIndex::Alter { schema, statement } => self.alter_index(schema, statement, scope),
             ParsedIndex::Create(create) => self.create_index(*create, scope),
             ParsedIndex::Reindex(reindex) => self.reindex(reindex, scope),
-            ParsedIndex::Evaluation { name, if_exists, table } => {
-                let change = IndexChange::Tuning(self.evaluation(&name, table, scope)?);
-                Ok(Change::Index(IndexStatement::Alter { name, change, if_exists }))
+            ParsedIndex::Evaluation { name, if_exists, set } => {
+                let index = self.find_index(&name, Purpose::Alter, scope)?;
+                let change = IndexChange::Tuning(self.evaluation(&index, set, scope)?);
+                Ok(index.altered(change, if_exists))
+            }
+            ParsedIndex::Alter { name, change: IndexChange::Drop, if_exists } => self
+                .find_index(&name, Purpose::Drop { if_exists }, scope)?
+                .dropped(if_exists, scope),
+            ParsedIndex::Alter { name, change, if_exists } => {
+                Ok(self.find_index(&name, Purpose::Alter, scope)?.altered(change, if_exists))
+            }
+            ParsedIndex::DropOn { name, table, if_exists } => {
+                let table = self.dataset(&table.into(), scope)?;
+                let all = catalog::indexes(scope.sources.view.as_ref(), table.key())?;
+                let table = all.iter().any(|it| it.name == name).then_some(table);
+                let index = NamedIndex { name, table, missed: Vec::new(), is_unique: false };
+                index.dropped(if_exists, scope)
             }
         }
     }
 
-    /// A unique index is a constraint, and is dropped as one.
-    fn alter_index(
+    fn find_index(
         &self,
-        schema: Option<Ident>,
-        statement: IndexStatement,
+        written: &Relation,
+        purpose: Purpose,
         scope: &QueryScope,
-    ) -> Result<Change, Error> {
-        let IndexStatement::Alter { name, change: IndexChange::Drop, .. } = &statement else {
-            return Ok(Change::Index(statement));
+    ) -> Result<NamedIndex, Error> {
+        let Lookup { name, found, missed } = lookup::find(written, purpose, scope)?;
+        let is_unique = found.as_ref().is_some_and(|it| it.is_unique);
+        let table = found.map(|it| self.dataset(&exact_name(&it.table).into(), scope));
+        Ok(NamedIndex { name, table: table.transpose()?, missed, is_unique })
+    }
+}
+
+/// The index that a statement names. A missing one is left for the engine to report.
+struct NamedIndex {
+    name: String,
+    table: Option<DatasetAt>,
+    missed: Vec<String>,
+    is_unique: bool,
+}
+
+impl NamedIndex {
+    fn altered(self, change: IndexChange, if_exists: bool) -> Change {
+        let Self { name, table, missed, .. } = self;
+        let table = table.map(|it| it.key());
+        Change::Index(IndexStatement::Alter { name, table, missed, change, if_exists })
+    }
+
+    /// A unique index is a constraint, and is dropped as one.
+    fn dropped(self, if_exists: bool, scope: &QueryScope) -> Result<Change, Error> {
+        let (Some(table), name, true) = (&self.table, &self.name, self.is_unique) else {
+            return Ok(self.altered(IndexChange::Drop, if_exists));
         };
-        let path = match schema {
-            Some(schema) => vec![normalized(&schema)],
-            None => [vec![TEMPORARY_SCHEMA.to_owned()], schemas::search_path(scope)?].concat(),
-        };
-        let is_meant = |it: &Constraint| it.is_unique() && it.name == *name;
-        let mut found = catalog::find_constraints(scope.sources.view.as_ref(), is_meant)?;
-        let place = |table: &str| {
-            let own = schemas::split(table, scope).ok()?.0;
-            path.iter().position(|schema| schema == own)
-        };
-        found.retain(|(table, _)| {
-            scope.can_read(table.dataset) && place(table.name.as_str()).is_some()
-        });
-        let Some((table, unique)) = found.into_iter().min_by_key(|it| place(it.0.name.as_str()))
-        else {
-            return Ok(Change::Index(statement));
-        };
-        if unique.kind != (ConstraintKind::Unique { is_index: true }) {
+        let unique = constraints::of(table, scope)?
+            .into_iter()
+            .find(|it| it.name == *name && it.kind == ConstraintKind::Unique { is_index: true });
+        let Some(unique) = unique else {
             let message = format!(
                 "index {name:?} belongs to a constraint; use ALTER TABLE .. DROP CONSTRAINT"
             );
             return Err(Error::refused("2BP01", message));
-        }
-        let table = self.dataset(&exact_name(table.name.as_str()).into(), scope)?;
+        };
         let cascades = Statement::from(&*scope.text).mentions("CASCADE");
-        let actions = constraints::remove((&table, scope), unique, cascades)?;
+        let actions = constraints::remove((table, scope), unique, cascades)?;
         Ok(Change::Define(Ddl { statement: "DROP INDEX", actions }))
     }
 }

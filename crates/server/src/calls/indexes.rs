@@ -42,7 +42,8 @@ impl Calls {
             Ok((_, indexes))
                 if is_retry || indexes.iter().any(|index| index.name == index_name) =>
             {
-                let sql = format!("DROP INDEX {}", quoted(&index_name, '"'));
+                let (index, table) = (quoted(&index_name, '"'), quoted(&name, '"'));
+                let sql = format!("DROP INDEX {index} ON {table}");
                 return self.execute_ddl(sql, caller).await;
             }
             Ok(_) => {

@@ -3,7 +3,7 @@
 //! Invariants: every column of an index is in its table's schema, and no promotion adopts a recall
 //! below the floor.
 
-use alluvium_types::codec::IDENTITY_FORMAT;
+use alluvium_types::codec::{DEPENDENCY_FORMAT, IDENTITY_FORMAT};
 use alluvium_types::limits::{INDEXES_MAX, KEY_COLUMNS_MAX, QUEUED_TRIALS_MAX, TRIALS_MAX};
 use alluvium_types::{
     DatasetKey, Field, IndexChange, IndexFault, IndexMethod, LogIndex, NewIndex, Outcome,
@@ -38,7 +38,7 @@ pub(super) fn create(
     if !(1..=NAME_BYTES_MAX).contains(&name.len()) || name.contains(char::is_control) {
         return Err(refused(&name, IndexFault::Name));
     }
-    if catalog::index_named(draft.view(), &name)?.is_some() {
+    if holders(draft, &table, &name)? != 0 {
         return new
             .if_absent
             .then_some(Outcome::Maintained)
@@ -79,12 +79,46 @@ pub(super) fn create(
     store(draft, dataset, &indexes)
 }
 
+/// Returns how many tables have an index of this name where an index of `table` would conflict with
+/// it: in the same schema, and before format 15 in any.
+fn holders(draft: &Draft<'_>, table: &DatasetRecord, name: &str) -> Result<usize, Stop> {
+    let view = draft.view();
+    if catalog::format(view)? < DEPENDENCY_FORMAT {
+        return Ok(usize::from(catalog::index_named(view, name)?.is_some()));
+    }
+    let (schema, mut count) = (catalog::index_schema(view, table)?, 0);
+    for other in catalog::tables_with_index(view, name)? {
+        count += usize::from(catalog::index_schema(view, &other)? == schema);
+    }
+    Ok(count)
+}
+
+/// Refuses a rename that has moved a table into a schema with an index of the same name.
+pub(super) fn check_moved(draft: &Draft<'_>, dataset: DatasetKey) -> Result<(), Stop> {
+    if catalog::format(draft.view())? < DEPENDENCY_FORMAT {
+        return Ok(());
+    }
+    let table = draft.live_dataset(dataset)?;
+    for index in catalog::indexes(draft.view(), dataset)? {
+        if 1 < holders(draft, &table, &index.name)? {
+            return Err(refused(&index.name, IndexFault::Exists));
+        }
+    }
+    Ok(())
+}
+
 /// Returns `table_column_idx`, with a number if that is taken.
 fn free_name(draft: &Draft<'_>, table: &DatasetRecord, new: &NewIndex) -> Result<String, Stop> {
-    let mut stem = format!("{}_{}", table.name, new.columns.join("_"));
+    let mut own = table.name.as_str();
+    if DEPENDENCY_FORMAT <= catalog::format(draft.view())?
+        && let Some(schema) = catalog::index_schema(draft.view(), table)?
+    {
+        own = &own[schema.len() + 1..];
+    }
+    let mut stem = format!("{own}_{}", new.columns.join("_"));
     stem.truncate(stem.floor_char_boundary(NAME_BYTES_MAX - 16));
     let (mut name, mut number) = (format!("{stem}_idx"), 0_u32);
-    while catalog::index_named(draft.view(), &name)?.is_some() {
+    while holders(draft, table, &name)? != 0 {
         number += 1;
         name = format!("{stem}_idx{number}");
     }
@@ -284,7 +318,7 @@ pub(super) fn restore(
     mut indexes: Vec<IndexRecord>,
 ) -> Result<(), Stop> {
     for index in &mut indexes {
-        if catalog::index_named(draft.view(), &index.name)?.is_some() {
+        if holders(draft, &draft.live_dataset(dataset)?, &index.name)? != 0 {
             index.name = format!("{}_{}", index.name, draft.index);
         }
         (index.created_at, index.trials) = (draft.index, 0);

@@ -30,6 +30,7 @@ pub(super) fn table(
     let (table, key) = catalog::name_key(branch.as_deref(), &record.name);
     draft.put(table, key, &NameRecord { dataset, live: false })?;
     draft.put_dataset(branch.as_deref(), &DatasetRecord { name: to.clone(), ..record })?;
+    super::indexes::check_moved(draft, dataset)?;
     // A cached result is found by the tables that it read, whatever their names were.
     draft.mark_changed(dataset)
 }

@@ -1,9 +1,9 @@
 //! Reads of indexes, their trials, and search profiles. None of them has a history.
 
-use alluvium_types::{DatasetKey, IndexMethod, LogIndex, ProfileOptions, Schema};
+use alluvium_types::{DatasetKey, IndexMethod, LogIndex, ProfileOptions, Schema, TEMPORARY_SCHEMA};
 
 use super::maintenance::by_dataset;
-use crate::record::{IndexRecord, ProfileRecord, TrialRecord, TuningRecord};
+use crate::record::{DatasetRecord, IndexRecord, ProfileRecord, TrialRecord, TuningRecord};
 use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
@@ -56,6 +56,32 @@ pub fn all_indexes(view: &dyn View) -> Result<Vec<(DatasetKey, Vec<IndexRecord>)
 pub fn index_named(view: &dyn View, name: &str) -> Result<Option<DatasetKey>, ViewError> {
     let mut all = all_indexes(view)?.into_iter();
     Ok(all.find(|(_, indexes)| indexes.iter().any(|it| it.name == name)).map(|(key, _)| key))
+}
+
+/// Returns the tables, of any schema and branch, that have an index of this name.
+///
+/// # Errors
+/// A local fault.
+pub fn tables_with_index(view: &dyn View, name: &str) -> Result<Vec<DatasetRecord>, ViewError> {
+    let mut all = all_indexes(view)?;
+    all.retain(|(_, indexes)| indexes.iter().any(|it| it.name == name));
+    let records = all.into_iter().map(|(key, _)| super::dataset(view, key, LogIndex::MAX));
+    records.filter_map(Result::transpose).collect()
+}
+
+/// Returns the schema of a table, and so of its indexes. `None` is `public`.
+///
+/// # Errors
+/// A local fault.
+pub fn index_schema<'a>(
+    view: &dyn View,
+    table: &'a DatasetRecord,
+) -> Result<Option<&'a str>, ViewError> {
+    let Some((schema, _)) = table.name.as_str().split_once('.') else { return Ok(None) };
+    let branch = super::branch_of(view, table.dataset)?;
+    let exists =
+        schema == TEMPORARY_SCHEMA || super::namespace(view, branch.as_deref(), schema)?.is_some();
+    Ok(exists.then_some(schema))
 }
 
 /// Returns the kept trials of an index, oldest first.

@@ -153,8 +153,14 @@ impl Transaction {
             Change::Index(IndexStatement::Create { table, index }) => {
                 ("CREATE INDEX", vec![DdlAction::CreateIndex(table, index)])
             }
-            Change::Index(IndexStatement::Alter { name, change: IndexChange::Drop, if_exists }) => {
-                return Ok(("DROP INDEX", self.drop_index(name, if_exists)?));
+            Change::Index(IndexStatement::Alter {
+                name,
+                table,
+                missed,
+                change: IndexChange::Drop,
+                if_exists,
+            }) => {
+                return Ok(("DROP INDEX", self.drop_index(name, (table, &missed), if_exists)?));
             }
             Change::History(_) | Change::Catalog(_) => {
                 return Err(unsupported(
@@ -210,6 +216,10 @@ impl Transaction {
             // The commit checks the definition. A temporary table is always scanned.
             DdlAction::CreateIndex(table, index) => {
                 let table = self.writable(&table)?;
+                if self.executor.needs_schema_names(&self.catalog(), &table, &index)? {
+                    let format = alluvium_types::codec::DEPENDENCY_FORMAT;
+                    Box::pin(self.executor.proposer.require_format(format)).await?;
+                }
                 let lance = self.executor.lance_step(&table, &index)?;
                 let notice = crate::sql::indexes::notice_of(&index);
                 self.push(Step::CreateIndex(table.record.dataset, index))?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use alluvium_state_machine::{Preview, catalog};
 use alluvium_types::{
-    DatasetKey, Definition, Drop, IndexFault, Object, Rejection, SequenceChange, Step,
+    DatasetKey, Definition, Drop, IndexFault, LogIndex, Object, Rejection, SequenceChange, Step,
 };
 
 use super::Transaction;
@@ -56,25 +56,38 @@ impl Transaction {
         Ok(())
     }
 
-    /// Returns how many indexes it has dropped.
-    pub(super) fn drop_index(&mut self, name: String, if_exists: bool) -> Result<u64, Error> {
-        let view = self.catalog();
-        let is_here = |table| {
-            catalog::branch_of(&view, table)
-                .map(|it| it.as_deref() == self.executor.proposer.names().branch())
+    /// Drops an index that this transaction has created in one of the schemas `missed`, or else
+    /// that of `table`. Returns how many indexes it has dropped.
+    pub(super) fn drop_index(
+        &mut self,
+        name: String,
+        (table, missed): (Option<DatasetKey>, &[String]),
+        if_exists: bool,
+    ) -> Result<u64, Error> {
+        let created = |step: &Step| {
+            let Step::CreateIndex(table, index) = step else { return None };
+            (index.name.as_ref() == Some(&name)).then_some(*table)
         };
-        if let Some(dataset) = catalog::index_named(&view, &name)?
-            && is_here(dataset)?
-        {
-            return self.push(Step::Define(Definition::DropIndex(dataset, name))).map(|()| 1);
+        let (view, mut own) = (self.catalog(), Vec::new());
+        for dataset in self.steps.iter().filter_map(|it| created(&it.step)) {
+            let Some(record) = catalog::dataset(&view, dataset, LogIndex::MAX)? else { continue };
+            let schema = catalog::index_schema(&view, &record)?.unwrap_or("public");
+            own.extend(missed.iter().position(|it| it == schema).map(|nth| (nth, dataset)));
         }
-        let creates = |step: &Step| matches!(step, Step::CreateIndex(_, index) if index.name.as_ref() == Some(&name));
-        match self.steps.extract_if(.., |it| creates(&it.step)).count() {
-            0 if !if_exists => {
-                Err(Error::Rejected(Rejection::Index { name, reason: IndexFault::NotFound }))
+        match (own.into_iter().min_by_key(|(nth, _)| *nth), table) {
+            (Some((_, dataset)), _) => self.steps.retain(|it| created(&it.step) != Some(dataset)),
+            (None, Some(dataset)) => {
+                self.push(Step::Define(Definition::DropIndex(dataset, name)))?
             }
-            count => Ok(count.min(1) as u64),
+            (None, None) if if_exists => return Ok(0),
+            (None, None) => {
+                return Err(Error::Rejected(Rejection::Index {
+                    name,
+                    reason: IndexFault::NotFound,
+                }));
+            }
         }
+        Ok(1)
     }
 
     /// Removes the steps of an object that was created and dropped, unless others depend on them.

@@ -121,7 +121,7 @@ fn secondary_indexes(dataset: &DatasetAt, scope: &QueryScope) -> Result<Vec<Inde
                 .map_or(0, |it| it.0)
         };
         Ok(Index {
-            oid: oid_of_name(&index.name),
+            oid: oid_of_name(&crate::schemas::stored(table.0, &index.name)),
             is_portable: index.method().is_transparent()
                 && !["hnsw", "ivfflat"].contains(&index.method().name()),
             columns: keys.iter().map(place).collect(),
@@ -139,10 +139,30 @@ fn secondary_indexes(dataset: &DatasetAt, scope: &QueryScope) -> Result<Vec<Inde
         .collect()
 }
 
-/// Returns the catalog's name of the table that has an index, which may be that of a constraint.
-pub(crate) fn table_of_index(name: &str, scope: &QueryScope) -> Result<Option<String>, Error> {
-    let has_it = |table: &Relation| table.indexes.iter().any(|it| it.name == name);
-    Ok(relations(scope)?.into_iter().find(has_it).map(|table| table.stored))
+/// An index of `CREATE INDEX`, of a key or of a unique constraint, and where it is.
+#[derive(Debug, Clone)]
+pub(crate) struct IndexEntry {
+    pub(crate) name: String,
+    pub(crate) schema: String,
+    /// The catalog's name of its table.
+    pub(crate) table: String,
+    pub(crate) is_unique: bool,
+    pub(crate) is_primary: bool,
+}
+
+/// Returns the indexes of the tables that the user may read.
+pub(crate) fn index_entries(scope: &QueryScope) -> Result<Vec<IndexEntry>, Error> {
+    let mut found = Vec::new();
+    for table in tables(scope)? {
+        found.extend(table.unique_indexes().iter().chain(&table.indexes).map(|index| IndexEntry {
+            name: index.name.clone(),
+            schema: table.schema.clone(),
+            table: table.stored.clone(),
+            is_unique: index.is_unique,
+            is_primary: index.is_primary,
+        }));
+    }
+    Ok(found)
 }
 
 impl Relation {

@@ -6,17 +6,16 @@ use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::{Definition, IndexChange, NewIndex};
 
-use super::IndexStatement;
-use crate::catalog::postgres::relations::table_of_index;
+use super::lookup::Purpose;
 use crate::error::{Error, unsupported};
+use crate::parse::Relation;
 use crate::parse::cursor::Cursor;
-use crate::parse::normalized;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::search::description::column_names;
 use crate::snapshot::DatasetAt;
+use crate::statement::Change;
 use crate::statement::ddl::{Ddl, DdlAction};
-use crate::statement::{Change, exact_name};
 
 #[derive(Debug)]
 pub(crate) struct ParsedReindex {
@@ -44,41 +43,25 @@ pub(in crate::statement) fn copy_of(index: &IndexRecord, table: &DatasetAt) -> N
 }
 
 impl Planner {
-    /// Returns the table that has an index, if the user can see one.
-    pub(super) fn indexed_table(
-        &self,
-        index: &str,
-        scope: &QueryScope,
-    ) -> Result<Option<DatasetAt>, Error> {
-        table_of_index(index, scope)?
-            .map(|it| self.dataset(&exact_name(&it).into(), scope))
-            .transpose()
-    }
-
     /// The index of a key or a unique constraint has no files, and needs no step.
     pub(super) fn reindex(
         &self,
         ParsedReindex { name, is_table }: ParsedReindex,
         scope: &QueryScope,
     ) -> Result<Change, Error> {
-        let own = name.last().map(normalized).unwrap_or_default();
-        let table = if is_table {
-            self.dataset(&name.into(), scope).map(Some)
+        let (table, own) = if is_table {
+            (self.dataset(&name.into(), scope)?, None)
         } else {
-            self.indexed_table(&own, scope)
-        }?;
-        let Some(table) = table else {
-            // Fails as `ALTER INDEX` does: for the privilege first, and then for the name.
-            let change = IndexChange::Set(Vec::new());
-            return Ok(Change::Index(IndexStatement::Alter {
-                name: own,
-                change,
-                if_exists: false,
-            }));
+            let index = self.find_index(&Relation { parts: name }, Purpose::Reindex, scope)?;
+            match index.table {
+                Some(table) => (table, Some(index.name)),
+                // Fails as `ALTER INDEX` does: for the privilege first, and then for the name.
+                None => return Ok(index.altered(IndexChange::Set(Vec::new()), false)),
+            }
         };
         let mut actions = Vec::new();
         for index in catalog::indexes(scope.sources.view.as_ref(), table.key())? {
-            if is_table || index.name == own {
+            if own.as_ref().is_none_or(|own| index.name == *own) {
                 let new = NewIndex { name: Some(index.name.clone()), ..copy_of(&index, &table) };
                 actions.push(DdlAction::Define(Definition::DropIndex(table.key(), index.name)));
                 actions.push(DdlAction::CreateIndex(table.name().to_owned(), new));

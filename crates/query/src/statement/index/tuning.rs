@@ -7,7 +7,7 @@ use alluvium_state_machine::catalog;
 use alluvium_types::limits::QUEUED_TRIALS_MAX;
 use alluvium_types::{DataType, Field, Schema, TrialRequest, TuningChange};
 
-use super::{setting, value};
+use super::{NamedIndex, setting, value};
 use crate::error::{Error, invalid};
 use crate::parse::cursor::Cursor;
 use crate::plan::Planner;
@@ -73,14 +73,14 @@ impl Planner {
     /// An index that is missing, or is no vector index, is left for the statement to report.
     pub(super) fn evaluation(
         &self,
-        index: &str,
+        index: &NamedIndex,
         set: Vec<Ident>,
         scope: &QueryScope,
     ) -> Result<TuningChange, Error> {
         let set = self.dataset(&set.into(), scope)?;
-        if let Some(table) = self.indexed_table(index, scope)? {
+        if let Some(table) = &index.table {
             let all = catalog::indexes(scope.sources.view.as_ref(), table.key())?;
-            let own = all.iter().find(|it| it.name == index && it.method().metric().is_some());
+            let own = all.iter().find(|it| it.name == index.name && it.method().metric().is_some());
             if let Some(column) = own.and_then(|it| it.column(&table.schema)) {
                 evaluated_key((&table.schema, column), &set.schema)?;
             }
