@@ -3,6 +3,7 @@
 
 pub(crate) mod backpressure;
 mod branch;
+mod dependents;
 pub(crate) mod description;
 pub(crate) mod format;
 pub(crate) mod lost_entries;

@@ -130,6 +130,7 @@ impl Proposer {
     ) -> Result<Option<Response>, Error> {
         let command = self.for_branch(command)?;
         self.check_format(&command).await?;
+        self.protect_dependents(&command).await?;
         self.raise_before(&command).await?;
         self.await_priority(caller, &command).await?;
         let (kind, begun_ns) = (command.kind(), self.cx.clock.monotonic_ns());

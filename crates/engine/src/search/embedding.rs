@@ -188,7 +188,7 @@ impl Searcher {
     /// Finds a table that the client may write and the active profile allows.
     async fn writable(&self, table: &str, model: Option<&str>) -> Result<(Schema, Scope), Error> {
         let target = self.executor.proposer.target(table).await?;
-        Ok((target.schema, self.scope(table, bucket_of(&target.record.bucket), model)?))
+        Ok((target.schema, self.scope((table, None), bucket_of(&target.record.bucket), model)?))
     }
 }
 

@@ -3,8 +3,8 @@
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::ProfileRecord;
 use alluvium_types::{
-    Command, LogIndex, Maintenance, Outcome, Profile, ProfileChange, ProfileFault, ProfileOptions,
-    Rejection, Role,
+    Command, DatasetName, LogIndex, Maintenance, Outcome, Profile, ProfileChange, ProfileFault,
+    ProfileOptions, Rejection, Role,
 };
 
 use super::Searcher;
@@ -55,17 +55,53 @@ pub(super) struct Scope {
 }
 
 impl Searcher {
-    /// Refuses a table, bucket or model that the active profile does not allow.
+    /// Refuses a table, bucket or model that the active profile does not allow. The table is the one
+    /// that the name means in a read of an index.
     pub(super) fn scope(
         &self,
-        table: &str,
+        table: (&str, Option<LogIndex>),
         bucket: &str,
         model: Option<&str>,
     ) -> Result<Scope, Error> {
         match self.active()? {
-            Some(active) => active.scope(table, bucket, model),
+            Some(active) => self.scope_of(active, table, bucket, model),
             None => Ok(Scope { model: model.map(str::to_owned), ..Scope::default() }),
         }
+    }
+
+    /// The same for any profile.
+    pub(super) fn scope_of(
+        &self,
+        profile: ProfileInfo,
+        (table, as_of): (&str, Option<LogIndex>),
+        bucket: &str,
+        model: Option<&str>,
+    ) -> Result<Scope, Error> {
+        if !self.is_listed(&profile.profile.tables, table, as_of.unwrap_or(LogIndex::MAX))? {
+            let (table, profile) = (table.to_owned(), profile.name);
+            return Err(SearchFault::OutsideProfile { table, profile }.into());
+        }
+        profile.scope(table, bucket, model)
+    }
+
+    /// A profile has the present names of the main branch. In the past or on a branch, they may be
+    /// those of other tables.
+    fn is_listed(&self, all: &[DatasetName], table: &str, at: LogIndex) -> Result<bool, Error> {
+        let view = self.executor.proposer.names();
+        let Ok(name) = table.parse::<DatasetName>() else { return Ok(false) };
+        let is_present = view.branch().is_none() && at == LogIndex::MAX;
+        if is_present || catalog::view_changed_at(view, &name)?.is_some() {
+            return Ok(all.contains(&name));
+        }
+        let Some(key) = catalog::key_as_of(view, &name, at, LogIndex::MAX)? else {
+            return Ok(false);
+        };
+        for listed in all {
+            if catalog::is_in_profile(view, listed, key)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub(super) fn profile(&self, name: &str) -> Result<ProfileInfo, Error> {
@@ -270,18 +306,10 @@ impl Searcher {
 }
 
 impl ProfileInfo {
-    /// Refuses a table, bucket or model that it does not allow.
-    pub(super) fn scope(
-        self,
-        table: &str,
-        bucket: &str,
-        model: Option<&str>,
-    ) -> Result<Scope, Error> {
+    /// Refuses a bucket or model that it does not allow.
+    fn scope(self, table: &str, bucket: &str, model: Option<&str>) -> Result<Scope, Error> {
         let Self { name, profile, options, is_active } = self;
         let table = table.to_owned();
-        if !profile.tables.iter().any(|allowed| allowed.as_str() == table) {
-            return Err(SearchFault::OutsideProfile { table, profile: name }.into());
-        }
         if let Some(allowed) = profile.bucket.filter(|allowed| allowed != bucket) {
             let bucket = bucket.to_owned();
             return Err(SearchFault::OutsideBucket { table, bucket, profile: name, allowed }.into());

@@ -36,7 +36,7 @@ impl Searcher {
             self.executor.proposer.who.check_role(Role::Reader)?;
             let [only] = &own.profile.tables[..] else {
                 return Err(SearchFault::Request {
-                    reason: "the profile has several tables; specify one",
+                    reason: "the profile has several tables, or none; specify one",
                 }
                 .into());
             };
@@ -44,7 +44,8 @@ impl Searcher {
         }
         let (target, active) =
             self.resolve(&search.table, Some(&own.profile.embedding_model), &options).await?;
-        let scope = own.scope(&search.table, &target.bucket, search.model.as_deref())?;
+        let table = (search.table.as_str(), options.as_of);
+        let scope = self.scope_of(own, table, &target.bucket, search.model.as_deref())?;
         self.search_in(
             (target, Scope { keeps_loaded: active.keeps_loaded, ..scope }),
             &search,
@@ -118,7 +119,7 @@ impl Searcher {
                 }
                 found => found?,
             };
-            let scope = self.scope(table, &target.bucket, model)?;
+            let scope = self.scope((table, options.as_of), &target.bucket, model)?;
             return Ok((target, scope));
         }
     }

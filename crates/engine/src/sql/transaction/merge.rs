@@ -27,6 +27,7 @@ use plan::{Plan, TableRows};
 mod columns;
 mod constraints;
 mod diff;
+mod foreign_keys;
 mod keyed;
 mod keyless;
 mod names;

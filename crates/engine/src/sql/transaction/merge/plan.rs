@@ -106,6 +106,9 @@ impl Plan {
         let sources = BTreeMap::from_iter(catalog::names(view, start.index)?);
         let mut planner = Planner::new(executor, (branch, start), at, &state);
         let (mut created, mut tables) = (state.branch_tables.clone(), Vec::new());
+        let source_of = |(name, clone): &(String, DatasetKey)| Some((*clone, *sources.get(name)?));
+        let cloned = BTreeMap::from_iter(clones.iter().filter_map(source_of));
+        let foreign_keys = planner.drop_foreign_keys(&cloned)?;
         for (name, clone) in &clones {
             let source = *sources.get(name).ok_or(ViewError::Dangling { table: Table::Name })?;
             let pair = Pair {
@@ -121,6 +124,7 @@ impl Plan {
             }
         }
         planner.merge_names(created.values())?;
+        tables.extend(planner.add_foreign_keys(foreign_keys, &cloned)?);
         let Planner { reports, dropped, redefined, steps, rows, last_steps, preview, .. } = planner;
         let (branch, hash) = (branch.to_owned(), state.hash(&tables));
         let condition = CatalogChange::ExpectDefinitions { branch, tables, hash };
