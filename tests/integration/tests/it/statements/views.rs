@@ -165,7 +165,7 @@ async fn a_name_that_stood_for_something_else_in_the_past_shows_nothing_of_it() 
     let error = past(before).await;
     assert_eq!(error.kind(), ErrorKind::Precondition, "{error:?}");
     assert!(
-        error.to_string().contains("\"people\" had a different column named \"name\""),
+        error.to_string().contains("column \"name\" of \"people\" is missing or different"),
         "{error}"
     );
     for text in [
