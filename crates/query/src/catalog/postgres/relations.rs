@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{IndexRecord, Properties};
 use alluvium_types::{
-    Constraint, ConstraintKind, Dialect, Generated, Incarnation, Object, Role, SequenceOptions,
+    Constraint, ConstraintKind, Dialect, Generated, Incarnation, Object, SequenceOptions,
     TEMPORARY_SCHEMA, declared_length,
 };
 
@@ -397,7 +397,7 @@ fn views(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
             alluvium_types::Schema { fields: record.view.columns, key_columns: Vec::new() };
         all.push((name, record.changed_at, alluvium_rows::to_arrow(&schema)));
     }
-    all.retain(|(name, ..)| scope.rights.on_view(name, Role::Reader));
+    all.retain(|(name, ..)| scope.can_read_view(name));
     let described = all.into_iter().map(|(name, changed_at, columns)| {
         Relation::of_user(
             (name.as_str(), Object::View(name.clone())),
