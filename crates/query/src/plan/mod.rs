@@ -122,7 +122,7 @@ impl Planner {
     ) -> Result<SendableRecordBatchStream, Error> {
         let (mut resolved, mut locked) = (self.resolve(sql, scope)?, Vec::new());
         if sql.derivation().is_some() || may_lock(sql) {
-            locked = row_locks::prepare(&mut resolved.0, scope)?;
+            locked = row_locks::prepare(&mut resolved.0, &self.session, scope)?;
         }
         if is_explained(&resolved.0) {
             // It shows what is below a view.

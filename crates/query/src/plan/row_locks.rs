@@ -12,15 +12,17 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::sql::parser::Statement as Tree;
 use datafusion::sql::sqlparser::ast::{
-    GroupByExpr, Ident, Query, SetExpr, Statement as SqlStatement, TableFactor,
+    Expr, GroupByExpr, Ident, Query, SetExpr, Statement as SqlStatement, TableFactor,
 };
 use futures::StreamExt as _;
 
 use alluvium_rows::KeyEncoder;
 
+use super::session::SharedSession;
 use crate::error::{Error, invalid};
 use crate::name_lookup::TableOrView;
-use crate::parse::{Relation, build, locking, normalized, split_version};
+use crate::parse::walk::Walk as _;
+use crate::parse::{MAIN, Relation, build, locking, normalized, split_version};
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
@@ -30,13 +32,18 @@ use crate::stats::{LockedRows, QueryStats};
 const KEYS_MAX: usize = 65_536;
 
 /// Adds the key columns of the locked tables to a resolved query. Returns those tables.
-pub(super) fn prepare(tree: &mut Tree, scope: &QueryScope) -> Result<Vec<DatasetAt>, Error> {
+pub(super) fn prepare(
+    tree: &mut Tree,
+    session: &SharedSession,
+    scope: &QueryScope,
+) -> Result<Vec<DatasetAt>, Error> {
     let Tree::Statement(statement) = tree else { return Ok(Vec::new()) };
     let modes = locking::modes(statement.as_ref());
     let (SqlStatement::Query(query), Some(&mode)) = (statement.as_mut(), modes.iter().max()) else {
         return Ok(Vec::new());
     };
-    let tables = if query.locks.len() == modes.len() { locked(query, scope)? } else { None };
+    let has_keys = query.locks.len() == modes.len() && !aggregates(query, session);
+    let tables = if has_keys { locked(query, scope)? } else { None };
     let keys = tables.iter().flatten().map(|(_, table)| (table.key(), Vec::new())).collect();
     *scope.stats.locked() = Some(LockedRows { mode, keys: tables.is_some().then_some(keys) });
     let Some(tables) = tables else { return Ok(Vec::new()) };
@@ -50,6 +57,17 @@ pub(super) fn prepare(tree: &mut Tree, scope: &QueryScope) -> Result<Vec<Dataset
     Ok(tables.into_iter().map(|(_, table)| table).collect())
 }
 
+/// Returns whether the select list or `HAVING` of a query may combine rows.
+fn aggregates(query: &Query, session: &SharedSession) -> bool {
+    let SetExpr::Select(select) = query.body.as_ref() else { return false };
+    let is_aggregate = |expr: &Expr| {
+        let Expr::Function(call) = expr else { return false };
+        let name = call.name.0.last().and_then(|it| it.as_ident());
+        call.over.is_none() && name.is_some_and(|it| session.is_aggregate(&normalized(it)))
+    };
+    select.having.is_some() || select.projection.any_expr(is_aggregate)
+}
+
 /// Returns the locked tables with their aliases, if each row of the result has a key of each.
 fn locked(query: &Query, scope: &QueryScope) -> Result<Option<Vec<(Ident, DatasetAt)>>, Error> {
     let SetExpr::Select(select) = query.body.as_ref() else { return Ok(None) };
@@ -61,11 +79,20 @@ fn locked(query: &Query, scope: &QueryScope) -> Result<Option<Vec<(Ident, Datase
     let named = query.locks.iter().map(|it| Relation::of(it.of.as_ref()?)?.parts.pop());
     let (mut named, mut found) = (named.collect::<Option<Vec<_>>>(), Vec::new());
     let is_all = named.is_none();
+    let is_cte = |table: &Ident| {
+        let mut all = query.with.iter().flat_map(|it| &it.cte_tables);
+        all.any(|it| it.alias.name.value.eq_ignore_ascii_case(&table.value))
+    };
     let joins = select.from.iter().flat_map(|it| it.joins.iter().map(|join| &join.relation));
     for factor in select.from.iter().map(|it| &it.relation).chain(joins) {
         let TableFactor::Table { name, alias, args: None, .. } = factor else { return Ok(None) };
         let parts = Relation::of(name).map(|it| it.parts).unwrap_or_default();
-        let [schema, table] = &parts[..] else { return Ok(None) };
+        // Name lookup has qualified every table but those of `public`.
+        let (schema, table) = match &parts[..] {
+            [.., schema, table] => (schema.value.as_str(), table),
+            [table] if !is_cte(table) => (MAIN, table),
+            _ => return Ok(None),
+        };
         let called = alias.as_ref().map_or(table, |it| &it.name);
         let is_named = |it: &mut Ident| it.value == called.value || normalized(it) == called.value;
         if named.iter_mut().flat_map(|all| all.extract_if(.., is_named)).count() == 0 && !is_all {
@@ -73,7 +100,7 @@ fn locked(query: &Query, scope: &QueryScope) -> Result<Option<Vec<(Ident, Datase
         }
         let is_plain = split_version(&table.value).version.is_none()
             && alias.as_ref().is_none_or(|it| it.columns.is_empty());
-        match TableOrView::by_name(&schemas::stored(&schema.value, &table.value), scope.at, scope) {
+        match TableOrView::by_name(&schemas::stored(schema, &table.value), scope.at, scope) {
             Ok(Some(TableOrView::Dataset(table)))
                 if is_plain && !table.schema.key_columns.is_empty() =>
             {
