@@ -10,6 +10,7 @@ use pgwire::error::{ErrorInfo, PgWireError};
 
 /// The SQLSTATE codes that this crate uses in addition to those of node errors.
 pub(crate) mod state {
+    pub(crate) const WARNING: &str = "01000";
     pub(crate) const PROTOCOL: &str = "08P01";
     pub(crate) const NOT_SUPPORTED: &str = "0A000";
     pub(crate) const ACTIVE_TRANSACTION: &str = "25001";
@@ -18,6 +19,7 @@ pub(crate) mod state {
     pub(crate) const FAILED_TRANSACTION: &str = "25P02";
     pub(crate) const IDLE_TRANSACTION: &str = "25P03";
     pub(crate) const NO_SAVEPOINT: &str = "3B001";
+    pub(crate) const NO_DATABASE: &str = "3D000";
     pub(crate) const NO_STATEMENT: &str = "26000";
     pub(crate) const NO_PORTAL: &str = "34000";
     pub(crate) const NOT_ENCRYPTED: &str = "28000";

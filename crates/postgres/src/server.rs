@@ -25,6 +25,7 @@ const OPENING_MAX: Duration = Duration::from_secs(5);
 pub struct Server {
     port: Port,
     options: ServeOptions,
+    database: Option<String>,
 }
 
 impl Server {
@@ -40,7 +41,14 @@ impl Server {
         };
         let encryption = options.encryption.map(|own| own.speaking(&["postgresql"]));
         let options = ServeOptions { encryption, ..options };
-        Ok(Self { port: options.bind(terms)?, options })
+        Ok(Self { port: options.bind(terms)?, options, database: None })
+    }
+
+    /// Names the database, and refuses a client that asks for another. With `None`, which is the
+    /// default, any name connects, and one other than `alluvium` gets a warning.
+    #[must_use]
+    pub fn require_database(self, database: Option<String>) -> Self {
+        Self { database, ..self }
     }
 
     /// Returns the bound address, with the actual port number.
@@ -55,7 +63,11 @@ impl Server {
         let (end, ending) = watch::channel(false);
         let sessions = Sessions::default();
         let mut connections = JoinSet::new();
-        let terms = Admission { auth: self.options.auth, encryption: self.options.encryption };
+        let terms = Admission {
+            auth: self.options.auth,
+            encryption: self.options.encryption,
+            database: self.database,
+        };
         let mut shutdown = std::pin::pin!(shutdown);
         loop {
             let connection = tokio::select! {

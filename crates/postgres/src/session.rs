@@ -3,7 +3,6 @@
 //! A failed statement does not end the session. Invariant: every query cycle ends with
 //! `ReadyForQuery`, which reports the transaction status.
 
-use alluvium_engine::Dialect;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -32,7 +31,7 @@ use crate::disconnect::Watched;
 use crate::extended::{Portal, Prepared};
 use crate::failure::{Failure, Stop, state};
 use crate::rows::Rows;
-use crate::settings::{BRANCH, REPORTED, REPORTED_CHANGES, Settings, settings_in};
+use crate::settings::{REPORTED, REPORTED_CHANGES, Settings};
 
 /// The number of buffered output bytes that triggers a flush.
 const SEND_BYTES: usize = 64 * 1024;
@@ -100,12 +99,14 @@ pub(crate) struct Admission {
     pub(crate) auth: bool,
     /// The TLS configuration. If there is one, the client must use TLS.
     pub(crate) encryption: Option<Encryption>,
+    /// The database that the client must name, if any.
+    pub(crate) database: Option<String>,
 }
 
 /// Serves a connection until the client disconnects or the server shuts down.
 pub(crate) async fn serve(
     connection: Connection,
-    (node, Admission { auth, encryption }): (Node, Admission),
+    (node, Admission { auth, encryption, database }): (Node, Admission),
     sessions: Sessions,
     ending: watch::Receiver<bool>,
 ) {
@@ -117,7 +118,7 @@ pub(crate) async fn serve(
         // The session has no privileges until the client has authenticated.
         let node = if auth { node.acting_for(Identity::nobody()) } else { node };
         let mut session = Session::new(node, socket, &sessions, &startup);
-        match session.greet(&startup, auth).await {
+        match session.greet(&startup, auth, database.as_deref()).await {
             Ok(()) => session.converse(ending).await,
             Err(Stop::Failed(failure)) => session.end(failure).await,
             Err(Stop::Broken(error)) => Err(error),
@@ -246,7 +247,12 @@ impl Session {
 
     /// Completes startup: authenticates the client, applies and reports the run-time parameters,
     /// and sends `BackendKeyData` and `ReadyForQuery`.
-    async fn greet(&mut self, startup: &Startup, auth: bool) -> Result<(), Stop> {
+    async fn greet(
+        &mut self,
+        startup: &Startup,
+        auth: bool,
+        database: Option<&str>,
+    ) -> Result<(), Stop> {
         if startup.protocol_number_major != 3 {
             let message = "unsupported protocol version: this server supports version 3";
             return Err(Failure::new(state::PROTOCOL, message).into());
@@ -264,29 +270,8 @@ impl Session {
         self.socket.codec_mut().expect_statements();
         self.socket.get_ref().lock().connection.open();
         self.feed(PgWireBackendMessage::Authentication(Authentication::Ok)).await?;
-        // JDBC sends the zone of its machine. Released versions ignore that, and so does their dialect.
-        let takes_zone = self.node.dialect().map_err(Failure::from)? == Dialect::Postgresql;
-        for (name, value) in startup
-            .parameters
-            .iter()
-            .filter(|it| takes_zone || !it.0.eq_ignore_ascii_case("timezone"))
-        {
-            // Drivers send parameters of their own accord, so unsupported ones are ignored.
-            // `ParameterStatus` below reports the values in effect.
-            drop(self.set(&name.to_lowercase(), Some(value), false));
-        }
-        // `options` comes from the user, so each setting in it is either applied or rejected.
-        let options = startup.parameters.get("options").map_or("", String::as_str);
-        let mut settings = settings_in(options)?;
-        let branch = startup.parameters.iter().find(|(name, _)| name.eq_ignore_ascii_case(BRANCH));
-        settings.extend(branch.map(|(_, value)| (BRANCH.to_owned(), value.clone())));
-        for (name, value) in settings {
-            match name.eq_ignore_ascii_case(BRANCH) {
-                true => self.node = self.node.on_branch(&value).await.map_err(Failure::from)?,
-                false => self.set(&name, Some(&value), false)?,
-            }
-        }
-        self.settings.end_startup();
+        self.check_database(database).await?;
+        self.apply_startup(startup).await?;
         // The loop below reports all of them.
         self.take_changes();
         for name in REPORTED {

@@ -20,6 +20,10 @@ pub(crate) struct Serve {
     /// Also serve the PostgreSQL protocol on this address, such as 127.0.0.1:5432
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) postgres: Option<String>,
+    /// Refuse PostgreSQL clients that name another database than this. Without this flag, every
+    /// name opens the same tables, and one other than `alluvium` gets a warning
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) database: Option<String>,
     /// Set the SQL dialect of the whole cluster at startup, as `ALTER SYSTEM SET dialect` does.
     /// Without this flag, the cluster keeps its dialect
     #[arg(long, value_name = "DIALECT", value_parser = ["postgresql", "alluvium"])]

@@ -55,6 +55,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         let mut server = Server::bind(options(listen))?.allow_hosts(arguments.allow_host.clone());
         listen = server.address();
         let sessions = postgres.map(|address| Postgres::bind(options(address))).transpose()?;
+        let sessions = sessions.map(|it| it.require_database(arguments.database.clone()));
         postgres = sessions.as_ref().map(Postgres::address);
         let opened = Box::pin(open((config.clone(), is_first), &mut signals, &mut server));
         let Some(node) = opened.await? else { break };
