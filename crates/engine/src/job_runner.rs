@@ -112,6 +112,17 @@ impl Job {
         )
     }
 
+    /// Returns whether it reads values of rows, so that its errors can quote one.
+    #[rustfmt::skip]
+    fn quotes_rows(self) -> bool {
+        match self {
+            Self::Import | Self::Ttl | Self::Lance | Self::Index | Self::Autotune => true,
+            Self::Seal | Self::Compact | Self::Expire | Self::Uploads | Self::Format | Self::Log
+            | Self::Caches | Self::Scrub | Self::Files | Self::Delta | Self::Rescue | Self::Digests
+            | Self::Backup | Self::Erase => false,
+        }
+    }
+
     /// Without the others, writes would stop or memory would grow.
     fn can_pause(self) -> bool {
         matches!(
@@ -151,6 +162,15 @@ impl Board {
             ..self.update(job, |report| report.clone())
         };
         Job::ALL.into_iter().map(report).collect()
+    }
+
+    /// Replaces the last errors that can quote a row. A job that still fails reports its own again.
+    pub(crate) fn redact_errors(&self, replacement: &str) {
+        for job in Job::ALL.into_iter().filter(|job| job.quotes_rows()) {
+            self.update(job, |report| {
+                report.last_error = report.last_error.take().map(|_| replacement.to_owned());
+            });
+        }
     }
 
     fn ended(&self, job: Job, outcome: Result<(), String>, now_ms: u64) {

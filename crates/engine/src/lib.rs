@@ -88,6 +88,9 @@ mod effects;
 mod integrity;
 
 #[cfg(not(simulation))]
+mod holders;
+
+#[cfg(not(simulation))]
 mod export;
 
 #[cfg(not(simulation))]
@@ -176,6 +179,7 @@ pub use {
     runtime::ollama::Ollama,
     sql::change_feed::{CURSOR_COLUMN, ChangeFeed, Changes},
     sql::execute::Executed,
+    sql::held::Hold,
     sql::intake::Intake,
     sql::stream::QueryStream,
     sql::transaction::merge::{BranchDiff, MergeConflict, TableDiff},

@@ -30,6 +30,7 @@ use crate::context::Context;
 use crate::error::{Error, error_chain};
 use crate::files::copies::{PeerFile, read_file};
 use crate::files::inventory::FileInventory;
+use crate::holders::{self, Holder};
 use crate::log::proposer::Proposer;
 use crate::runtime::blocking::blocking;
 
@@ -160,16 +161,36 @@ impl BackupWriter {
         Ok(Created { backup: manifest.summary(), copied_bytes, notices })
     }
 
+    /// Returns a notice for all that a restore of this state would lack.
     fn omissions(&self, view: &dyn View) -> Result<Vec<String>, Error> {
+        use Holder as H;
         let mut notices = Vec::new();
-        let objects = view.scan_prefix(Table::Blob, &Key::empty(), LogIndex::MAX)?.len();
-        if 0 < objects {
-            notices.push(format!("user objects are not backed up; the buckets have {objects}"));
-        }
-        for table in catalog::list(view, LogIndex::MAX)? {
-            if let Some(index) = self.proposer.first_lost(table.dataset)? {
-                notices
-                    .push(format!("table {} has lost the rows of log entry {index}", table.name));
+        for holder in Holder::all() {
+            match holder {
+                H::UserObjects => {
+                    let objects =
+                        view.scan_prefix(Table::Blob, &Key::empty(), LogIndex::MAX)?.len();
+                    notices.extend((0 < objects).then(|| {
+                        format!("user objects are not backed up; the buckets have {objects}")
+                    }));
+                }
+                H::Log => {
+                    for table in holders::tables(view)? {
+                        let (name, lost) =
+                            (holders::label(&table), self.proposer.first_lost(table.dataset)?);
+                        notices.extend(lost.map(|index| {
+                            format!("table {name} has lost the rows of log entry {index}")
+                        }));
+                    }
+                }
+                // A backup has a snapshot and the data files.
+                H::Snapshots | H::MetadataFiles | H::Records(_) | H::DataFiles => {}
+                // The restored cluster writes them again.
+                H::DeltaLogs | H::LanceTables | H::Caches => {}
+                // No table needs them.
+                H::SetAside | H::StrayObjects | H::UnfinishedObjects | H::HiddenObjects => {}
+                H::Readers | H::HeldResults | H::JobErrors => {}
+                H::RemovedBuckets | H::Sources | H::Backups => {}
             }
         }
         Ok(notices)

@@ -12,6 +12,7 @@ use object_store::path::Path;
 
 use super::manifest::Object;
 use crate::error::Error;
+use crate::holders;
 
 const COPIES_MAX: usize = 8;
 /// The bytes of files in memory at once, unless one file is larger.
@@ -42,7 +43,7 @@ impl DataFile {
 }
 
 pub(super) fn data_files(view: &dyn View) -> Result<Vec<DataFile>, Error> {
-    files_of(view, catalog::stored(view)?)
+    files_of(view, holders::tables(view)?)
 }
 
 pub(super) fn files_of(

@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 
 use alluvium_materialize::{count_keys, file_key};
-use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{DatasetRecord, FileRecord};
+use alluvium_state_machine::{RowValues, catalog};
 use alluvium_types::LogIndex;
 use object_store::path::Path;
 
 use super::Eraser;
 use super::job::Open;
 use crate::error::{Error, error_chain};
+use crate::holders::Holder;
 
 /// The problems that one member reports, and the characters of each. They must fit one record.
 pub(super) const PROBLEMS_MAX: usize = 8;
@@ -25,28 +26,63 @@ impl Eraser {
         let at = self.cx.applied();
         let _lease = self.inventory.leases.take(at);
         self.inventory.await_all_files(at, false).await?;
-        let mut problems = self.find_leftovers(open, &matches).await?;
-        problems.extend(self.check_log(open)?);
-        let mut read = BTreeSet::new();
-        for table in &open.tables {
-            problems.extend(self.check_tombstones(open.id, table, &matches)?);
-            if self.cx.writes_to(&table.bucket) {
-                problems.extend(self.check_files(open.id, table, &matches, &mut read).await?);
-            }
+        let mut problems = Vec::new();
+        for holder in Holder::all() {
+            problems.extend(self.check_holder(holder, open, &matches).await?);
         }
         problems.truncate(PROBLEMS_MAX);
         Ok(problems.iter().map(|it| it.chars().take(PROBLEM_CHARS_MAX).collect()).collect())
     }
 
-    /// Looks for the log and the snapshots that the erasure has deleted.
-    fn check_log(&self, open: &Open) -> Result<Vec<String>, Error> {
-        let mut problems = Vec::new();
+    async fn check_holder(
+        &self,
+        holder: Holder,
+        open: &Open,
+        matches: Matches<'_>,
+    ) -> Result<Vec<String>, Error> {
+        use {Holder as H, RowValues as R};
         let redacted_at = open.record.completion.as_ref().map_or(open.id, |end| end.redacted_at);
-        if let Some(first) = self.cx.raft.log_bounds()?.first.filter(|first| *first < redacted_at) {
-            problems.push(format!("the log still begins at index {first}"));
+        let mut problems = Vec::new();
+        match holder {
+            H::Log => {
+                let first = self.cx.raft.log_bounds()?.first.filter(|first| *first < redacted_at);
+                problems.extend(first.map(|it| format!("the log still begins at index {it}")));
+            }
+            H::Snapshots => {
+                let old = self.cx.raft.snapshots_before(redacted_at)?.into_iter();
+                problems.extend(old.map(|path| format!("{} may have the rows", path.display())));
+            }
+            H::DataFiles => {
+                let mut read = BTreeSet::new();
+                for table in &open.tables {
+                    if self.cx.writes_to(&table.bucket) {
+                        problems
+                            .extend(self.check_files(open.id, table, matches, &mut read).await?);
+                    }
+                }
+            }
+            H::StrayObjects => problems = self.find_leftovers(open, matches).await?,
+            H::HiddenObjects => problems = self.find_hidden(open, matches).await?,
+            H::Records(R::Tombstones) => {
+                for table in &open.tables {
+                    problems.extend(self.check_tombstones(open.id, table, matches)?);
+                }
+            }
+            H::Records(R::ErasureKeys) => {
+                let keys = catalog::erasure_keys(self.cx.view(), open.id)?;
+                problems.extend(keys.map(|_| "the metadata still has the keys".to_owned()));
+            }
+            H::Records(R::PauseReasons) => problems = self.check_pause_reasons(open)?,
+            // The search for stray objects reads the Lance files, and a Delta log has no values.
+            H::LanceTables | H::DeltaLogs => {}
+            // These cannot be searched by key. What they have now has come after the erasure.
+            H::SetAside | H::MetadataFiles | H::UnfinishedObjects | H::JobErrors => {}
+            H::Readers | H::HeldResults | H::Caches => {}
+            H::Records(R::FileStatistics | R::StagedKeys) => {}
+            // An erasure does not change these.
+            H::RemovedBuckets | H::Sources | H::Backups | H::UserObjects => {}
+            H::Records(R::KeyHashes | R::UserText) => {}
         }
-        let old = self.cx.raft.snapshots_before(redacted_at)?.into_iter();
-        problems.extend(old.map(|path| format!("{} may have the rows", path.display())));
         Ok(problems)
     }
 

@@ -150,7 +150,6 @@ impl Eraser {
             return Ok(false);
         }
         self.delete_objects(open, Buckets::Shared).await?;
-        self.delete_unfinished(open).await?;
         // Another leader does all of this again.
         Ok(self.cx.leads())
     }

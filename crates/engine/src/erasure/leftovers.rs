@@ -13,15 +13,18 @@ use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::ErasedFile;
 use alluvium_storage::DataFileName;
 use alluvium_storage::layout::lance::{LanceTableName, TwinName};
-use alluvium_storage::layout::table_object::ObjectKind;
+use alluvium_storage::layout::table_object::{ObjectKind, TableObject};
+use alluvium_storage::s3::{HiddenKind, HiddenObject};
 use alluvium_types::{DatasetKey, FileId, LogIndex, Schema, SchemaVersion};
 use bytes::Bytes;
 use uuid::Uuid;
 
 use super::Eraser;
 use super::check::{Matches, PROBLEMS_MAX};
+use super::hidden::Hidden;
 use super::job::Open;
 use super::listing::Listed;
+use crate::buckets::orphan_files::table_of;
 use crate::error::{Error, error_chain};
 use crate::store::bucket_registry::within;
 
@@ -70,9 +73,68 @@ impl Eraser {
         }
         Ok(problems)
     }
+
+    /// Returns a problem for each old version or incomplete upload of a file with erased rows.
+    pub(super) async fn find_hidden(
+        &self,
+        open: &Open,
+        matches: Matches<'_>,
+    ) -> Result<Vec<String>, Error> {
+        let erased = catalog::erased_files(self.cx.view(), open.id)?;
+        let search = Search { eraser: self, open, matches, erased, manifests: BTreeMap::new() };
+        let listed = match self.list_hidden(open).await {
+            Err(error @ (Error::Storage(_) | Error::BucketNotFound { .. })) => {
+                let error = error_chain(&error);
+                return Ok(vec![format!("cannot search for old object versions: {error}")]);
+            }
+            listed => listed?,
+        };
+        let mut problems = Vec::new();
+        for hidden in &listed {
+            for object in &hidden.objects {
+                let has = match search.hidden(hidden, object).await {
+                    Verdict::Clean => continue,
+                    Verdict::HasRows => "have",
+                    Verdict::Unknown => "may have",
+                };
+                let (kind, key, bucket) = (hidden.kind.plural(), &object.0.key, &hidden.bucket);
+                problems.push(format!("{kind} of {key} in bucket {bucket} {has} erased rows"));
+                if PROBLEMS_MAX <= problems.len() {
+                    return Ok(problems);
+                }
+            }
+        }
+        Ok(problems)
+    }
 }
 
 impl Search<'_> {
+    fn is_replaced(&self, name: DataFileName) -> bool {
+        self.erased.iter().any(|it| object_key(it.owner, it.file, it.generation) == name.key())
+    }
+
+    /// Only data files are judged: an old Lance file has the rows of one in the same bucket.
+    async fn hidden(&self, of: &Hidden, (hidden, object): &(HiddenObject, TableObject)) -> Verdict {
+        let ObjectKind::DataFile(name) = object.kind else { return Verdict::Clean };
+        if self.is_replaced(name) {
+            return Verdict::HasRows;
+        }
+        let table = table_of(object);
+        let purged_at = self.eraser.purged_at(table).ok().flatten();
+        if self.open.id.0 < name.file || purged_at.is_some_and(|at| self.open.id < at) {
+            return Verdict::Clean;
+        }
+        let bytes = match of.kind {
+            HiddenKind::Upload => None,
+            HiddenKind::Version => of.store.read(hidden).await.ok(),
+        };
+        let tables = match purged_at {
+            Some(_) => self.open.tables.iter().map(|it| it.dataset).collect(),
+            None => vec![table],
+        };
+        bytes.and_then(|bytes| self.rows_of(&bytes, &tables)).unwrap_or(Verdict::Unknown)
+    }
+
     async fn bucket(&mut self, name: &str, problems: &mut Vec<String>) -> Result<(), Error> {
         for listed in self.eraser.list(self.open, name).await? {
             if PROBLEMS_MAX <= problems.len() {
@@ -101,12 +163,9 @@ impl Search<'_> {
     }
 
     async fn judge(&mut self, listed: &Listed) -> Result<Verdict, Error> {
-        let is_replaced = |name: DataFileName| {
-            self.erased.iter().any(|it| object_key(it.owner, it.file, it.generation) == name.key())
-        };
         let purged_at = self.eraser.purged_at(listed.table)?;
         Ok(match (listed.object.kind, purged_at) {
-            (ObjectKind::DataFile(name), _) if is_replaced(name) => Verdict::HasRows,
+            (ObjectKind::DataFile(name), _) if self.is_replaced(name) => Verdict::HasRows,
             (ObjectKind::DataFile(_), None) => {
                 self.data_file(listed, &[listed.table]).await?.unwrap_or(Verdict::Unknown)
             }
@@ -135,6 +194,10 @@ impl Search<'_> {
         let Some(bytes) = listed.bucket.get(&listed.meta.location).await? else {
             return Ok(Some(Verdict::Clean));
         };
+        Ok(self.rows_of(&bytes, tables))
+    }
+
+    fn rows_of(&self, bytes: &Bytes, tables: &[DatasetKey]) -> Option<Verdict> {
         let (mut verdict, mut tried) = (None, Vec::new());
         for table in tables {
             for schema in (1..).map_while(|version| self.schema(*table, version)) {
@@ -144,13 +207,13 @@ impl Search<'_> {
                 }
                 tried.push(key);
                 match has_key_before(bytes.clone(), &schema, self.open.id, self.matches) {
-                    Some(true) => return Ok(Some(Verdict::HasRows)),
+                    Some(true) => return Some(Verdict::HasRows),
                     Some(false) => verdict = Some(Verdict::Clean),
                     None => {}
                 }
             }
         }
-        Ok(verdict)
+        verdict
     }
 
     async fn lance_object(&mut self, listed: &Listed) -> Result<Verdict, Error> {

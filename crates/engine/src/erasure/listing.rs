@@ -10,6 +10,7 @@ use alluvium_state_machine::catalog;
 use alluvium_storage::Bucket;
 use alluvium_storage::layout::table_object::{ObjectKind, TableObject, table_roots};
 use alluvium_types::{DatasetKey, LogIndex, bucket_of};
+use futures::future::BoxFuture;
 use object_store::ObjectMeta;
 
 use super::Eraser;
@@ -47,25 +48,37 @@ impl Eraser {
 
     /// Lists the objects in a bucket that belong to the tables of an erasure or to purged tables.
     /// It leaves out Delta logs, and the data files that the state refers to.
-    ///
-    /// Only the buckets of the tables and the rescue bucket must respond.
     pub(super) async fn list(&self, open: &Open, name: &str) -> Result<Vec<Listed>, Error> {
-        let is_needed = open.tables.iter().any(|table| bucket_of(&table.bucket) == name)
-            || catalog::rescue(self.cx.view())?.is_some_and(|rescue| rescue.as_str() == name);
-        if is_needed {
-            return self.list_bucket(open, name).await;
+        let listed = self.search(open, name, Box::pin(self.list_bucket(open, name))).await?;
+        Ok(listed.unwrap_or_default())
+    }
+
+    /// Returns whether a bucket must respond: those of the tables, and the rescue bucket.
+    pub(super) fn is_needed(&self, open: &Open, name: &str) -> Result<bool, Error> {
+        Ok(open.tables.iter().any(|table| bucket_of(&table.bucket) == name)
+            || catalog::rescue(self.cx.view())?.is_some_and(|rescue| rescue.as_str() == name))
+    }
+
+    /// Runs the search of a bucket. If one that is not needed fails, the receipt names it instead.
+    pub(super) async fn search<T: Send>(
+        &self,
+        open: &Open,
+        name: &str,
+        search: BoxFuture<'_, Result<T, Error>>,
+    ) -> Result<Option<T>, Error> {
+        if self.is_needed(open, name)? {
+            return search.await.map(Some);
         }
-        let error = match tokio::time::timeout(OTHER_BUCKET_MAX, self.list_bucket(open, name)).await
-        {
-            Ok(Ok(listed)) => return Ok(listed),
+        let error = match tokio::time::timeout(OTHER_BUCKET_MAX, search).await {
+            Ok(Ok(found)) => return Ok(Some(found)),
             Ok(Err(error @ (Error::Storage(_) | Error::BucketNotFound { .. }))) => {
                 error_chain(&error)
             }
             Ok(Err(error)) => return Err(error),
             Err(elapsed) => elapsed.to_string(),
         };
-        tracing::warn!(bucket = name, error, "could not search a bucket for copies of erased rows");
-        Ok(Vec::new())
+        self.note_unreached(open, format!("bucket {name}: it could not be listed"), &error).await?;
+        Ok(None)
     }
 
     async fn list_bucket(&self, open: &Open, name: &str) -> Result<Vec<Listed>, Error> {

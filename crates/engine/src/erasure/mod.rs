@@ -5,6 +5,8 @@
 //! needs and confirms it in the log, so any node may stop at any point.
 
 mod check;
+mod hidden;
+mod holders;
 pub(crate) mod job;
 mod leftovers;
 mod listing;
@@ -34,6 +36,7 @@ use crate::files::inventory::FileInventory;
 use crate::job_runner::JobRunner;
 use crate::log::proposer::Proposer;
 use crate::maintenance::log_truncation::LogTruncator;
+use crate::sql::held::HeldResults;
 use crate::tables::keys;
 use crate::tables::types::TombstoneKeys;
 
@@ -43,6 +46,7 @@ pub use receipt::{Erasure, ReplacedFile};
 #[derive(Debug)]
 pub(crate) struct Eraser {
     pub(crate) query: Arc<QueryEngine>,
+    pub(crate) held: Arc<HeldResults>,
     pub(crate) delta: Arc<DeltaExporter>,
     pub(crate) lance: Arc<LanceExporter>,
     pub(crate) indexer: Arc<Indexer>,

@@ -8,7 +8,6 @@ use alluvium_materialize::lance::LanceWriter;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::durable;
-use alluvium_storage::DiskCache;
 use alluvium_storage::layout::lance::lance_directory;
 use alluvium_storage::layout::table_object::ObjectKind;
 use alluvium_storage::place::temporary_directory;
@@ -32,27 +31,41 @@ pub(super) enum Buckets {
 }
 
 impl Eraser {
-    pub(super) async fn delete_objects(&self, open: &Open, buckets: Buckets) -> Result<(), Error> {
-        let view = self.cx.store.as_ref();
-        let is_meant = |bucket: &str| is_shared(view, bucket) == (buckets == Buckets::Shared);
+    fn is_one_of(&self, buckets: Buckets, bucket: &str) -> bool {
+        is_shared(self.cx.view(), bucket) == (buckets == Buckets::Shared)
+    }
+
+    pub(super) async fn await_rewritten_files(&self) -> Result<(), Error> {
         while self.lacks_rewritten_files()? {
             self.inventory.jobs.wake();
             self.wait_for("this node's copies of the rewritten files").await;
         }
-        let have_ended = self.inventory.leases.barrier();
-        while !have_ended() {
-            self.wait_for("the queries, transactions and backups that began earlier").await;
+        Ok(())
+    }
+
+    pub(super) async fn refresh_delta_logs(&self, open: &Open, of: Buckets) -> Result<(), Error> {
+        for table in &open.tables {
+            if self.is_one_of(of, &table.bucket) {
+                self.refresh_delta_lake(open.id, table).await?;
+            }
         }
-        self.query.clear_caches()?;
-        self.inventory.on_cache(DiskCache::clear).await?;
-        for table in open.tables.iter().filter(|table| is_meant(&table.bucket)) {
-            self.refresh_delta_lake(open.id, table).await?;
-            while !self.purge_lance(table).await? {
+        Ok(())
+    }
+
+    pub(super) async fn purge_lance_tables(&self, open: &Open, of: Buckets) -> Result<(), Error> {
+        for table in &open.tables {
+            while self.is_one_of(of, &table.bucket) && !self.purge_lance(table).await? {
                 self.wait_for("the Lance table to follow a rename").await;
             }
         }
-        for bucket in self.inventory.buckets.names()?.iter().filter(|bucket| is_meant(bucket)) {
-            self.delete_leftovers(open, bucket).await?;
+        Ok(())
+    }
+
+    pub(super) async fn delete_strays(&self, open: &Open, of: Buckets) -> Result<(), Error> {
+        for bucket in self.inventory.buckets.names()? {
+            if self.is_one_of(of, &bucket) {
+                self.delete_leftovers(open, &bucket).await?;
+            }
         }
         Ok(())
     }

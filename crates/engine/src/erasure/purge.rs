@@ -15,7 +15,8 @@ use crate::runtime::blocking::blocking;
 use crate::store::data_dir::unusable;
 
 impl Eraser {
-    pub(super) async fn purge(&self, open: &Open) -> Result<(), Error> {
+    /// Returns the index up to which the log is gone.
+    pub(super) async fn purge_log(&self, open: &Open) -> Result<LogIndex, Error> {
         let fresh = self.cx.raft.start_fresh_log().await?;
         // An entry that does nothing. All entries of the earlier segments are below it.
         let mark = Command::Swept(Swept { dataset: open.record.roots[0], files: Vec::new() });
@@ -27,23 +28,29 @@ impl Eraser {
         while !fresh.is_complete() {
             self.wait_for("the old log segments to be deleted").await;
         }
-        drop(fresh);
-        let cx = Arc::clone(&self.cx);
-        let discard = move || {
-            for path in cx.raft.snapshots_before(upto)? {
-                alluvium_stdx::durable::remove_file(&path).map_err(|it| unusable(&path, it))?;
-            }
-            let remove = |path: &std::path::PathBuf| {
-                std::fs::remove_dir_all(path).map_err(|it| unusable(path, it))
-            };
-            cx.dir.set_aside()?.iter().try_for_each(remove)
-        };
-        blocking(discard).await?;
-        self.purge_metadata().await?;
-        Ok(self.query.clear_caches()?)
+        Ok(upto)
     }
 
-    async fn purge_metadata(&self) -> Result<(), Error> {
+    pub(super) async fn purge_snapshots(&self, before: LogIndex) -> Result<(), Error> {
+        let cx = Arc::clone(&self.cx);
+        let discard = move || {
+            for path in cx.raft.snapshots_before(before)? {
+                alluvium_stdx::durable::remove_file(&path).map_err(|it| unusable(&path, it))?;
+            }
+            Ok(())
+        };
+        blocking(discard).await
+    }
+
+    pub(super) async fn purge_set_aside(&self) -> Result<(), Error> {
+        let cx = Arc::clone(&self.cx);
+        let remove = |path: &std::path::PathBuf| {
+            std::fs::remove_dir_all(path).map_err(|it| unusable(path, it))
+        };
+        blocking(move || cx.dir.set_aside()?.iter().try_for_each(remove)).await
+    }
+
+    pub(super) async fn purge_metadata(&self) -> Result<(), Error> {
         let on_store = |call: fn(&RocksStore) -> Result<bool, StoreError>| {
             let store = Arc::clone(&self.cx.store);
             blocking(move || call(&store))

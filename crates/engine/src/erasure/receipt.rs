@@ -3,11 +3,16 @@
 use alluvium_materialize::object_key;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{ErasedFile, ErasureRecord};
-use alluvium_types::{CatalogFault, LogIndex, Rejection, Role};
+use alluvium_types::codec::DEPENDENCY_FORMAT;
+use alluvium_types::{CatalogFault, LogIndex, Rejection, Role, bucket_of};
 
 use super::Eraser;
 use crate::error::Error;
+use crate::holders::Holder;
 use crate::job_runner::Job;
+
+const UNRECORDED: &str =
+    "any bucket that a member's log names with this erasure (not recorded below cluster format 15)";
 
 /// The progress of an erasure and, once it is complete, its receipt. It has no erased key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +46,8 @@ pub struct Erasure {
     pub backups: Vec<String>,
     /// That log index, once it is complete.
     pub backups_before: Option<LogIndex>,
+    /// The other places that may still have the rows, because the erasure could not reach them.
+    pub unreached: Vec<String>,
     /// The members that have done the last check.
     pub checked_by: Vec<u64>,
     /// What they have found.
@@ -97,9 +104,60 @@ impl Eraser {
             members: end.iter().flat_map(|end| &end.members).map(|node| node.0).collect(),
             backups: backups.into_iter().map(|(location, _)| location).collect(),
             backups_before,
+            unreached: self.unreached(id, &record)?,
             checked_by: checks().map(|(node, _)| node.0).collect(),
             problems: problems.collect(),
         })
+    }
+
+    /// Returns what the members have reported, and what no member can reach.
+    fn unreached(&self, id: LogIndex, record: &ErasureRecord) -> Result<Vec<String>, Error> {
+        use Holder as H;
+        let view = self.cx.view();
+        let (mut places, tables) =
+            (catalog::unreached(view, id)?, catalog::families(view, &record.roots)?);
+        for holder in Holder::all() {
+            match holder {
+                H::Sources => {
+                    for table in &tables {
+                        let connector = catalog::connector(view, table.dataset)?;
+                        let earlier = connector.filter(|it| it.since < id);
+                        places
+                            .extend(earlier.map(|it| format!("source {}", it.connector.source())));
+                    }
+                }
+                H::RemovedBuckets => {
+                    let existing = self.inventory.buckets.names()?;
+                    for table in &tables {
+                        let past = catalog::kept(view, table.dataset)?.past;
+                        let names = past.iter().map(|location| bucket_of(location));
+                        let removed = names.filter(|name| !existing.contains(*name));
+                        places.extend(removed.map(|name| format!("bucket {name}: it was removed")));
+                    }
+                }
+                H::HiddenObjects => {
+                    let config = &self.cx.config;
+                    for name in tables.iter().map(|table| bucket_of(&table.bucket)) {
+                        let url = config.machine.bucket_url(name);
+                        let is_directory = url.is_some_and(|url| url.starts_with("file:"));
+                        if config.shared_buckets.contains_key(name) && !is_directory {
+                            places.insert(format!("bucket {name}: old object versions, if any"));
+                        }
+                    }
+                }
+                H::StrayObjects => {
+                    if self.cx.is_clustered() && catalog::format(view)? < DEPENDENCY_FORMAT {
+                        places.insert(UNRECORDED.to_owned());
+                    }
+                }
+                // They have fields of their own.
+                H::Backups => {}
+                H::Log | H::Snapshots | H::SetAside | H::MetadataFiles | H::Records(_) => {}
+                H::Readers | H::HeldResults | H::Caches | H::JobErrors | H::UserObjects => {}
+                H::DataFiles | H::DeltaLogs | H::LanceTables | H::UnfinishedObjects => {}
+            }
+        }
+        Ok(places.into_iter().collect())
     }
 
     /// Returns the members that the stage of an erasure waits for.

@@ -296,10 +296,11 @@ impl Follower {
 
     fn log(&self, dataset: DatasetKey, progress: &TableProgress) {
         let table = || self.cx().name_of(dataset);
-        if let TableProgress::Paused { reason } = progress {
-            tracing::warn!(table = table(), reason, "a connector has paused");
-        } else if let TableProgress::Stale { reason } = progress {
-            tracing::info!(table = table(), reason, "a connector copies its table again");
+        // These two reasons can quote a row, and no erasure reaches the server's output.
+        if let TableProgress::Paused { .. } = progress {
+            tracing::warn!(table = table(), "a connector has paused; see system.connectors");
+        } else if let TableProgress::Stale { .. } = progress {
+            tracing::info!(table = table(), "a connector copies its table again; see system.log");
         } else if let TableProgress::Suspect { reason } = progress {
             tracing::info!(table = table(), reason, "a connector verifies its table");
         }

@@ -17,6 +17,7 @@ use crate::error::{Error, error_chain};
 use crate::export::delta_lake::DeltaExporter;
 use crate::export::lance::exporter::LanceExporter;
 use crate::files::inventory::FileInventory;
+use crate::holders;
 use crate::integrity::scrub::{Scrub, unpaced};
 use crate::job_runner::JobRunner;
 use crate::log::lost_entries::rows_in_gaps;
@@ -175,7 +176,7 @@ impl Integrity {
         if self.findings.lock().keys().any(|known| known.file() == Some(file)) {
             return Ok(());
         }
-        for table in catalog::live(self.cx.view(), LogIndex::MAX)? {
+        for table in holders::tables(self.cx.view())? {
             let record = catalog::file(self.cx.view(), table.dataset, file, LogIndex::MAX)?;
             let Some(record) = record.filter(|record| record.attested().is_some()) else {
                 continue;
@@ -230,13 +231,13 @@ impl Integrity {
         self.findings.lock().retain(stays);
     }
 
-    /// Returns whether the table was dropped or the file has expired.
-    fn is_deleted(&self, object: Corrupt) -> Result<bool, Error> {
+    /// Returns whether the table was purged or the file has expired.
+    pub(super) fn is_deleted(&self, object: Corrupt) -> Result<bool, Error> {
         let Some(dataset) = object.dataset() else { return Ok(false) };
         let table = catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?;
-        let is_dropped = table.is_none_or(|table| table.dropped);
-        let Some(file) = object.file() else { return Ok(is_dropped) };
-        Ok(is_dropped || catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)?.is_none())
+        let is_purged = table.map_or(Ok(true), |it| catalog::is_purged(self.cx.view(), &it))?;
+        let Some(file) = object.file() else { return Ok(is_purged) };
+        Ok(is_purged || catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)?.is_none())
     }
 
     /// Reads an object again, if it can be repaired while the node runs.

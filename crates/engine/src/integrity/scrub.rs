@@ -19,6 +19,7 @@ use tokio::sync::mpsc;
 use crate::config::Config;
 use crate::error::{Error, error_chain};
 use crate::files::backfill::describe_rows;
+use crate::holders;
 use crate::integrity::findings::{Corrupt, Integrity};
 use crate::integrity::offline::fault_error;
 use crate::job_runner::{Job, Periodic};
@@ -136,7 +137,7 @@ async fn file_damage<F>(
 where
     F: Future<Output = ()> + Send,
 {
-    for record in catalog::live(integrity.cx.view(), LogIndex::MAX)? {
+    for record in holders::tables(integrity.cx.view())? {
         if is_shared(integrity.cx.view(), &record.bucket) && !integrity.cx.leads() {
             // One reads it for all.
             continue;
@@ -146,7 +147,7 @@ where
             Err(Error::Rejected(Rejection::DatasetNotFound { .. })) => continue,
             Err(error @ Error::BucketNotFound { .. }) => {
                 integrity.report_corruption(Corrupt::Table(record.dataset), &error_chain(&error));
-                damage.push(format!("{}: {}", record.name, error_chain(&error)));
+                damage.push(format!("{}: {}", holders::label(&record), error_chain(&error)));
                 continue;
             }
             context => context?,
@@ -154,7 +155,7 @@ where
         let at = integrity.cx.applied();
         if LogIndex(0) < catalog::rewritten_at(integrity.cx.view(), record.dataset)? {
             // This member may still be writing its copies of what an erasure has rewritten.
-            integrity.await_files(at).await?;
+            integrity.await_files(if record.dropped { LogIndex::MAX } else { at }).await?;
         }
         for report in alluvium_materialize::scrub(&context, at, &mut *throttle).await? {
             let Some(fault) = report.fault else { continue };
@@ -166,7 +167,7 @@ where
             let is_erased = at < catalog::rewritten_at(integrity.cx.view(), record.dataset)?;
             let live = now.filter(|file| file.is_live() && !is_moved && !is_erased);
             if let Some(rows) = live.and_then(|file| file.attested().map(describe_rows)) {
-                let (name, file) = (&record.name, report.file);
+                let (name, file) = (holders::label(&record), report.file);
                 if fault.kind() != ErrorKind::Corrupt {
                     let error = error_chain(&fault);
                     tracing::warn!(%name, %file, error, "scrub could not read a data file");

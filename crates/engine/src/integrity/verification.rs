@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use alluvium_materialize::{Damage, DatasetReport};
 use alluvium_state_machine::{StoreError, catalog};
-use alluvium_types::{DatasetKey, LogIndex, Rejection};
+use alluvium_types::{DatasetKey, LogIndex};
 
 use crate::api::{DetailedVerifyReport, VerifyReport};
 use crate::error::{Error, error_chain};
+use crate::holders::{self, Holder};
 use crate::integrity::findings::{Corrupt, Integrity};
 use crate::integrity::scrub;
 use crate::log::description::decode;
@@ -24,33 +25,54 @@ impl Integrity {
         let (mut report, began_ns) = (VerifyReport::default(), self.cx.clock.monotonic_ns());
         // Nothing that is read below may be deleted meanwhile.
         let _lease = self.inventory.leases.take(self.cx.applied());
+        // First, because it chooses the index of the report.
         self.verify_digest(&mut report).await?;
-        self.verify_log(&mut report).await?;
-        let (raft, reader) = (self.cx.raft.clone(), self.log_reader.clone());
-        let damage = blocking(move || scrub::log_damage(&raft, &reader)).await?;
-        for what in damage {
-            self.add_finding(&mut report, Corrupt::Log, what);
+        let mut lance_tables = 0;
+        for holder in Holder::all() {
+            use Holder as H;
+            match holder {
+                H::Log => self.verify_log(&mut report).await?,
+                H::DataFiles => self.verify_tables(&mut report).await?,
+                H::DeltaLogs => {
+                    for what in self.exporter.verify_delta_lake().await? {
+                        self.add_finding(&mut report, Corrupt::DeltaLog, what);
+                    }
+                }
+                H::LanceTables => lance_tables = self.verify_lance(&mut report).await?,
+                // The digest covers them.
+                H::MetadataFiles | H::Records(_) => {}
+                // The scrub reads them.
+                H::Snapshots => {}
+                // Each read verifies them, and `backup verify` the backups.
+                H::Readers | H::HeldResults | H::Caches | H::UserObjects | H::Backups => {}
+                // No table needs them.
+                H::SetAside | H::StrayObjects | H::UnfinishedObjects | H::HiddenObjects => {}
+                H::JobErrors | H::RemovedBuckets | H::Sources => {}
+            }
         }
-        self.await_files(report.index).await?;
-        for record in catalog::live(self.cx.view(), report.index)? {
-            let found = match self.verify_table(record.dataset, report.index).await {
-                // Dropped since.
-                Err(Error::Rejected(Rejection::DatasetNotFound { .. })) => continue,
-                found => found?,
-            };
+        self.clear_verified(began_ns);
+        Ok(DetailedVerifyReport { report, lance_tables })
+    }
+
+    async fn verify_tables(&self, report: &mut VerifyReport) -> Result<(), Error> {
+        let tables = holders::tables(self.cx.view())?;
+        // Only a wait for the newest state includes the files of dropped tables.
+        let has_dropped = tables.iter().any(|table| table.dropped);
+        self.await_files(if has_dropped { LogIndex::MAX } else { report.index }).await?;
+        for record in tables {
+            let found = self.verify_table(record.dataset, report.index).await;
+            if self.is_deleted(Corrupt::Table(record.dataset))? {
+                continue;
+            }
+            let found = found?;
             report.files += found.files;
             report.rows += found.rows;
             for damage in &found.damage {
-                report.damage.push(format!("{}: {}", record.name, error_chain(damage)));
+                report.damage.push(format!("{}: {}", holders::label(&record), error_chain(damage)));
                 self.repair_table(record.dataset, &record.bucket, damage).await;
             }
         }
-        for what in self.exporter.verify_delta_lake().await? {
-            self.add_finding(&mut report, Corrupt::DeltaLog, what);
-        }
-        let lance_tables = self.verify_lance(&mut report).await?;
-        self.clear_verified(began_ns);
-        Ok(DetailedVerifyReport { report, lance_tables })
+        Ok(())
     }
 
     /// A member may still be writing files that are attested already. Those that it does not have in
@@ -130,6 +152,15 @@ impl Integrity {
     }
 
     async fn verify_log(&self, report: &mut VerifyReport) -> Result<(), Error> {
+        self.verify_entries(report).await?;
+        let (raft, reader) = (self.cx.raft.clone(), self.log_reader.clone());
+        for what in blocking(move || scrub::log_damage(&raft, &reader)).await? {
+            self.add_finding(report, Corrupt::Log, what);
+        }
+        Ok(())
+    }
+
+    async fn verify_entries(&self, report: &mut VerifyReport) -> Result<(), Error> {
         let bounds = self.cx.raft.log_bounds()?;
         let Some(first) = bounds.first else { return Ok(()) };
         for index in first.0..=bounds.committed.0 {

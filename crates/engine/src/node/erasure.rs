@@ -8,6 +8,8 @@ use crate::api::Caller;
 use crate::erasure::{Eraser, Erasure};
 use crate::error::Error;
 use crate::node::Node;
+use crate::sql::held::Hold;
+use crate::sql::stream::QueryStream;
 use crate::tables::types::TombstoneKeys;
 
 impl Node {
@@ -15,6 +17,7 @@ impl Node {
         let ((proposer, inventory, cx), replica) = (self.handles(), self.replica());
         Eraser {
             query: Arc::clone(&self.parts.query),
+            held: Arc::clone(&self.parts.held),
             delta: Arc::clone(&self.parts.integrity.exporter),
             lance: Arc::clone(&self.parts.integrity.lance),
             indexer: Arc::clone(&self.parts.indexer),
@@ -40,6 +43,14 @@ impl Node {
         keys: TombstoneKeys,
     ) -> Result<Erasure, Error> {
         Box::pin(self.eraser().begin(caller, name, keys)).await
+    }
+
+    /// Returns the claim on a result that a client may read later. Without a query, an erasure in
+    /// any table revokes it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hold(&self, result: Option<&QueryStream>) -> Hold {
+        self.parts.held.hold(self.cx().applied(), result.map(|it| Arc::clone(it.stats())))
     }
 
     /// Returns the progress or the receipt of an erasure.

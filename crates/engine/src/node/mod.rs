@@ -20,6 +20,7 @@ use crate::log::proposer::Proposer;
 use crate::privileges::Identity;
 use crate::replica::Replica;
 use crate::runtime::tasks::Tasks;
+use crate::sql::held::HeldResults;
 use crate::tables::appender::combiner::Combiner;
 use crate::tables::key_locks::KeyLocks;
 
@@ -96,6 +97,7 @@ struct Parts {
     tasks: Tasks,
     combiner: Arc<Combiner>,
     key_locks: Arc<KeyLocks>,
+    held: Arc<HeldResults>,
     effects: Arc<SharedEffects>,
     metrics: Arc<metrics::CommandMetrics>,
     request_log: Arc<RequestLog>,

@@ -265,6 +265,7 @@ impl Parts {
             combiner: Arc::default(),
             probes: Arc::default(),
             key_locks: Arc::default(),
+            held: Arc::default(),
             awaits_dialect: AtomicBool::new(false),
             awaits_admin: AtomicBool::new(false),
             drop_grace_ms: crate::tables::drops::DROP_GRACE_MS.into(),

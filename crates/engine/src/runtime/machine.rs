@@ -169,7 +169,7 @@ pub fn variables() -> impl Iterator<Item = (String, String)> {
     })
 }
 
-fn key_file(place: &BucketPlace) -> Option<&Path> {
+pub(crate) fn key_file(place: &BucketPlace) -> Option<&Path> {
     match &place.credentials {
         Credentials::Environment => None,
         Credentials::File { path } => Some(Path::new(path)),

@@ -4,6 +4,7 @@ pub(crate) mod cache_eviction;
 pub(crate) mod change_feed;
 mod clones;
 pub(crate) mod execute;
+pub(crate) mod held;
 mod history;
 mod indexes;
 pub(crate) mod intake;

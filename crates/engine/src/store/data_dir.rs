@@ -327,19 +327,16 @@ impl DataDir {
         self.root.join("spill")
     }
 
-    /// Creates the directory of temporary files, and removes those of interrupted backups and writes.
+    /// Creates the directory of temporary files, and removes what a killed process has left in it.
     pub(crate) fn reset_spill(&self) -> Result<(), Error> {
         let spill = self.spill();
         durable::create_dir_all(&spill).map_err(|source| unusable(&spill, source))?;
         for entry in std::fs::read_dir(&spill).map_err(|source| unusable(&spill, source))? {
             let path = entry.map_err(|source| unusable(&spill, source))?.path();
-            let is_backup = path
-                .file_name()
-                .is_some_and(|name| name.to_string_lossy().starts_with(BACKUP_SCRATCH));
-            let removed = match is_backup {
+            let removed = match path.is_dir() {
+                true if path.ends_with(LOST_AND_FOUND) => Ok(()),
                 true => std::fs::remove_dir_all(&path),
-                false if path.is_file() => std::fs::remove_file(&path),
-                false => Ok(()),
+                false => std::fs::remove_file(&path),
             };
             if let Err(error) = removed {
                 tracing::warn!(path = %path.display(), %error, "could not remove temporary files");

@@ -21,6 +21,7 @@ use tempfile::TempDir;
 use crate::api::{DEFAULT_BUCKET, DetailedVerifyReport, VerifyReport};
 use crate::config::Config;
 use crate::error::{Error, error_chain};
+use crate::holders;
 use crate::integrity::lance_check::unthrottled;
 use crate::log::description::decode;
 use crate::log::reader::unread;
@@ -188,7 +189,7 @@ impl Verifier {
         }
         let Some(bucket) = self.bucket().await? else { return Ok(()) };
         let log: Arc<dyn LogSource> = Arc::new(Rows { log: self.log.clone() });
-        for record in catalog::live(view.as_ref(), self.report.index)? {
+        for record in holders::tables(view.as_ref())? {
             let name = bucket_of(&record.bucket);
             let bucket = match shared.get(name) {
                 _ if record.bucket == DEFAULT_BUCKET => bucket.clone(),
@@ -211,7 +212,7 @@ impl Verifier {
                     buckets::within(shared, &record.bucket)?
                 }
             };
-            let name = record.name.clone();
+            let name = holders::label(&record);
             let context = FileContext {
                 dataset: record,
                 bucket,
