@@ -152,6 +152,13 @@ impl Decoder<'_> {
             Type::DATE if trimmed.to_ascii_uppercase().contains("BC") => {
                 return Err(self.invalid(text));
             }
+            // They would also take the first number for the year, whatever `DateStyle` says.
+            Type::DATE | Type::TIMESTAMP | Type::TIMESTAMPTZ
+                if trimmed.bytes().take_while(u8::is_ascii_digit).count() <= 2
+                    && !trimmed.starts_with(['+', '-']) =>
+            {
+                self.typed(trimmed.to_owned())
+            }
             Type::DATE => time(self.parse(trimmed).map(|it: NaiveDate| it.to_string())),
             Type::TIME => time(self.parse(trimmed).map(|it: NaiveTime| it.to_string())),
             Type::TIMESTAMP => time(self.parse(trimmed).map(|it: NaiveDateTime| it.to_string())),

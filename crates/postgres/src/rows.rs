@@ -249,12 +249,13 @@ impl Rows {
 
     /// Returns values in a type whose text is the one that the session's mode asks for.
     fn in_text_form(&self, values: ArrayRef, sent: &FieldInfo) -> Result<ArrayRef, String> {
+        if sent.format() == FieldFormat::Binary
+            || [Type::NUMERIC, Type::NUMERIC_ARRAY].contains(sent.datatype())
+        {
+            return Ok(values);
+        }
+        let values = self.mode.style.with_rounded_floats(&values);
         match &self.mode {
-            _ if sent.format() == FieldFormat::Binary
-                || [Type::NUMERIC, Type::NUMERIC_ARRAY].contains(sent.datatype()) =>
-            {
-                Ok(values)
-            }
             SqlMode { dialect: Dialect::Postgresql, .. }
                 if crate::types::leaf(values.data_type()).is_floating() =>
             {

@@ -46,7 +46,8 @@ impl Session {
     }
 
     pub(crate) fn mode(&self) -> Result<SqlMode, Failure> {
-        Ok(SqlMode { dialect: self.node.dialect()?, zone: self.zone() })
+        let style = self.settings.text_style();
+        Ok(SqlMode { dialect: self.node.dialect()?, zone: self.zone(), style })
     }
 
     /// Returns the time zone, unless it is UTC.
@@ -54,11 +55,12 @@ impl Session {
         crate::time_zone::name(self.settings.get("timezone").expect("it is a setting"))
     }
 
-    /// Passes the session's time zone, search path and `distributed` to the node.
+    /// Passes the settings that statements depend on to the node.
     pub(crate) fn sync_names(&mut self) {
         self.node.set_sql_distribution(self.settings.distribution());
         self.node.set_sql_lock_timeout(self.settings.lock_timeout());
         self.node.set_sql_time_zone(self.zone().as_deref());
+        self.node.set_sql_text_style(self.settings.text_style());
         let path = self.settings.get("search_path").expect("it is a setting");
         if self.search_path.as_deref() != Some(path) {
             self.node.set_sql_names(schemas_in(path, &self.caller.actor), self.database.clone());

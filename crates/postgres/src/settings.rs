@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alluvium_engine::{Distribution, Modes, Node};
+use alluvium_engine::{DateOrder, Distribution, Modes, Node, TextStyle};
 
+use crate::date_style;
 use crate::failure::{Failure, state};
 
 /// The settings of a session that override the defaults.
@@ -35,6 +36,8 @@ enum Accepts {
     Disabled,
     /// An amount of memory. A number without a unit is in kilobytes.
     Size,
+    /// `ISO` and an order of day, month and year.
+    DateStyle,
     /// A time zone.
     Zone,
     /// `on` or `off`.
@@ -44,7 +47,7 @@ enum Accepts {
     /// A transaction isolation level.
     Isolation,
     /// An integer from a minimum to a maximum.
-    Number(u32, u32),
+    Number(i32, i32),
     /// Only the default: the setting is read-only.
     Nothing,
 }
@@ -52,6 +55,8 @@ enum Accepts {
 /// The setting that names the branch of a session.
 pub(crate) const BRANCH: &str = "alluvium.branch";
 
+const DATE_STYLE: &str = "datestyle";
+const FLOAT_DIGITS: &str = "extra_float_digits";
 const DISTRIBUTED: &str = "distributed";
 const DEFAULT_ISOLATION: &str = "default_transaction_isolation";
 const DEFAULT_READ_ONLY: &str = "default_transaction_read_only";
@@ -68,7 +73,7 @@ const KNOWN: [(&str, &str, Accepts); 62] = [
     ("check_function_bodies", "on", Accepts::Switch),
     ("client_encoding", "UTF8", Accepts::One(&["utf8", "utf-8", "unicode", "sql_ascii"])),
     ("client_min_messages", "notice", Accepts::Any),
-    ("datestyle", "ISO, MDY", Accepts::One(&["iso", "iso, mdy", "iso, ymd", "iso, dmy"])),
+    (DATE_STYLE, "ISO, MDY", Accepts::DateStyle),
     ("default_table_access_method", "heap", Accepts::One(&["heap"])),
     ("default_tablespace", "", Accepts::One(&["pg_default"])),
     ("default_text_search_config", "pg_catalog.english", Accepts::One(&["english"])),
@@ -83,12 +88,12 @@ const KNOWN: [(&str, &str, Accepts); 62] = [
     ("enable_indexscan", "on", Accepts::Switch),
     ("enable_seqscan", "on", Accepts::Switch),
     ("escape_string_warning", "on", Accepts::Switch),
-    // Every positive value selects the shortest exact text. The others would round.
-    ("extra_float_digits", "1", Accepts::Number(1, 3)),
+    // Every positive value selects the shortest exact text. The others round.
+    (FLOAT_DIGITS, "1", Accepts::Number(-15, 3)),
     ("hnsw.ef_search", "0", Accepts::Number(0, 10_000)),
     // A search here always continues until it has enough rows, and returns them in order.
     ("hnsw.iterative_scan", "off", Accepts::Choice(&["off", "relaxed_order", "strict_order"])),
-    ("hnsw.max_scan_tuples", "20000", Accepts::Number(1, i32::MAX.unsigned_abs())),
+    ("hnsw.max_scan_tuples", "20000", Accepts::Number(1, i32::MAX)),
     ("hnsw.scan_mem_multiplier", "1", Accepts::Any),
     ("idle_in_transaction_session_timeout", "1h", Accepts::Time),
     ("idle_session_timeout", "0", Accepts::Disabled),
@@ -151,7 +156,8 @@ pub(crate) const REPORTED: [&str; 13] = [
 ];
 
 /// Those of [`REPORTED`] that a session can change. Each change is reported too.
-pub(crate) const REPORTED_CHANGES: [&str; 3] = ["application_name", DEFAULT_READ_ONLY, "TimeZone"];
+pub(crate) const REPORTED_CHANGES: [&str; 4] =
+    ["application_name", "DateStyle", DEFAULT_READ_ONLY, "TimeZone"];
 
 fn known(name: &str) -> Result<&'static (&'static str, &'static str, Accepts), Failure> {
     let exact = KNOWN.binary_search_by_key(&name, |it| it.0).ok().map(|nth| &KNOWN[nth]);
@@ -166,12 +172,13 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     KNOWN.iter().map(|(name, ..)| *name)
 }
 
-/// Validates a value for a setting, and returns it in the form that `SHOW` displays.
-fn checked(name: &str, value: &str) -> Result<String, Failure> {
+/// Validates a value for a setting, and returns it in the form that `SHOW` displays. A `DateStyle`
+/// that names no order keeps `order`.
+fn checked(name: &str, value: &str, order: DateOrder) -> Result<String, Failure> {
     let (name, default, takes) = known(name)?;
     let folded = value.to_lowercase();
     let is_default = default.eq_ignore_ascii_case(value);
-    let zone;
+    let computed;
     let shown = match (takes, folded.as_str()) {
         (Accepts::Any, _) => Some(value),
         (Accepts::One(values), other) => {
@@ -179,8 +186,12 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
         }
         (Accepts::Choice(values), other) => values.contains(&other).then_some(other),
         (Accepts::Zone, _) => {
-            zone = crate::time_zone::shown(value);
-            zone.as_deref()
+            computed = crate::time_zone::shown(value);
+            computed.as_deref()
+        }
+        (Accepts::DateStyle, _) => {
+            computed = date_style::order(value, order).map(date_style::shown);
+            computed.as_deref()
         }
         (Accepts::Time, _) => time(value).map(|_| value),
         (Accepts::Disabled, _) => time(value).filter(Duration::is_zero).map(|_| *default),
@@ -194,7 +205,7 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
         }
         (Accepts::Switch | Accepts::SwitchOrAuto | Accepts::Isolation, _) => None,
         (Accepts::Number(min, max), _) => {
-            value.parse().is_ok_and(|number: u32| (*min..=*max).contains(&number)).then_some(value)
+            value.parse().is_ok_and(|number: i32| (*min..=*max).contains(&number)).then_some(value)
         }
         (Accepts::Nothing, _) => is_default.then_some(*default),
     };
@@ -203,6 +214,7 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
             Accepts::Choice(values) => values.join(" or "),
             Accepts::Time => "a duration such as 500ms, 5s or 2min".to_owned(),
             Accepts::Zone => "a zone such as Europe/Berlin, or a number of hours".to_owned(),
+            Accepts::DateStyle => "ISO, with the order MDY, DMY or YMD".to_owned(),
             Accepts::Switch => "on or off".to_owned(),
             Accepts::SwitchOrAuto => "auto, on or off".to_owned(),
             Accepts::Isolation => "an isolation level".to_owned(),
@@ -229,6 +241,20 @@ impl Settings {
         Distribution::named(self.get(DISTRIBUTED).ok()?)
     }
 
+    fn date_order(&self) -> DateOrder {
+        let value = self.get(DATE_STYLE).expect("it is a setting");
+        let mut orders = [DateOrder::Dmy, DateOrder::Ymd].into_iter();
+        orders.find(|it| value.ends_with(it.name())).unwrap_or_default()
+    }
+
+    pub(crate) fn text_style(&self) -> TextStyle {
+        let digits = self.get(FLOAT_DIGITS).expect("it is a setting").parse().ok();
+        let mut style = TextStyle::default();
+        style.date_order = self.date_order();
+        style.extra_float_digits = digits.filter(|it| *it <= 0);
+        style
+    }
+
     /// Returns the value of a setting.
     pub(crate) fn get(&self, name: &str) -> Result<&str, Failure> {
         let (name, default, _) = known(name)?;
@@ -239,8 +265,8 @@ impl Settings {
     /// Changes a setting; without a value it returns to its startup value.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
         let (name, ..) = known(name)?;
-        match value {
-            Some(value) => self.changed.insert((*name).to_owned(), checked(name, value)?),
+        match value.map(|it| checked(name, it, self.date_order())).transpose()? {
+            Some(value) => self.changed.insert((*name).to_owned(), value),
             None => self.changed.remove(*name),
         };
         self.local.remove(*name);
@@ -251,7 +277,7 @@ impl Settings {
     pub(crate) fn set_local(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
         let (name, default, _) = known(name)?;
         let startup = self.startup.get(*name).map_or(*default, String::as_str);
-        let value = checked(name, value.unwrap_or(startup))?;
+        let value = checked(name, value.unwrap_or(startup), self.date_order())?;
         self.local.insert((*name).to_owned(), value);
         Ok(())
     }

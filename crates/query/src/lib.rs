@@ -154,7 +154,7 @@ pub use exec::stream::QueryStream;
 pub use identity::table_reference;
 pub use key_lookup::LOOKUP_UNSEALED_ROWS_MAX;
 pub use metrics::{CacheBytes, CacheReads, Events, Seconds, Timings, seconds};
-pub use mode::{Distribution, SqlMode};
+pub use mode::{Distribution, SqlMode, TextStyle};
 pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};
 pub use parse::statement::Statement;
 pub use parse::{check_condition, is_change};

@@ -1,23 +1,76 @@
 //! What a statement's results depend on besides its text and the data (ADR 0067).
 
-use arrow::array::{AsArray as _, ListArray};
-use arrow::datatypes::Field;
+use arrow::array::{AsArray as _, ListArray, StringArray};
+use arrow::datatypes::{Field, Float32Type, Float64Type};
 use std::sync::Arc;
 
 use alluvium_functions::Type;
-use alluvium_rows::cast::{assign, cast, cast_in, error_message, with_zone};
+use alluvium_rows::cast::{
+    DateOrder, assign, cast, cast_in, error_message, holds_dates, with_zone,
+};
 use alluvium_types::Dialect;
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use datafusion::execution::SessionState;
 
-/// The dialect of the cluster and the time zone of a session.
+/// The dialect of the cluster, and the settings of a session that change results.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct SqlMode {
     /// The dialect.
     pub dialect: Dialect,
     /// An IANA name or an offset such as `+02:00`; `None` is UTC.
     pub zone: Option<Arc<str>>,
+    /// How values are read from text and written as text.
+    pub style: TextStyle,
+}
+
+/// The settings `DateStyle` and `extra_float_digits`. Stored SQL always has the default (ADR 0091).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct TextStyle {
+    /// How an ambiguous date is read.
+    pub date_order: DateOrder,
+    /// Added to the 15 significant digits of a double and the 6 of a real, so zero or negative.
+    /// With `None`, a float has the shortest text that reads back exactly.
+    pub extra_float_digits: Option<i8>,
+}
+
+impl TextStyle {
+    /// Returns the rounded text of floats, if these are floats and the style rounds them.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are no floats")]
+    pub(crate) fn rounded(self, values: &ArrayRef) -> Option<ArrayRef> {
+        let extra = self.extra_float_digits?;
+        let texts: StringArray = match values.data_type() {
+            DataType::Float32 => {
+                let reals = values.as_primitive::<Float32Type>().iter();
+                reals.map(|it| Some(float_text(it?.into(), extra.saturating_add(6)))).collect()
+            }
+            DataType::Float64 => {
+                let doubles = values.as_primitive::<Float64Type>().iter();
+                doubles.map(|it| Some(float_text(it?, extra.saturating_add(15)))).collect()
+            }
+            _ => return None,
+        };
+        Some(Arc::new(texts))
+    }
+}
+
+/// Formats a float as `%g` of C does, with at least one significant digit.
+fn float_text(value: f64, digits: i8) -> String {
+    let digits = i32::from(digits.max(1));
+    let places = |count: i32| count.unsigned_abs() as usize;
+    let trimmed = |text: &str| match text.contains('.') {
+        true => text.trim_end_matches('0').trim_end_matches('.').to_owned(),
+        false => text.to_owned(),
+    };
+    let text = format!("{value:.*e}", places(digits - 1));
+    match text.split_once('e').and_then(|(front, back)| Some((front, back.parse::<i32>().ok()?))) {
+        Some((_, exponent)) if (-4..digits).contains(&exponent) => {
+            trimmed(&format!("{value:.*}", places(digits - 1 - exponent)))
+        }
+        Some((mantissa, exponent)) => format!("{}e{exponent:+03}", trimmed(mantissa)),
+        None => text.replace("inf", "Infinity"),
+    }
 }
 
 /// Which queries are spread over the members of a cluster. It changes no result.
@@ -96,6 +149,9 @@ impl SqlMode {
             let field = Field::new_list_field(texts.data_type().clone(), true);
             return Ok(Arc::new(ListArray::new(field.into(), offsets, texts, nulls)));
         }
+        if let Some(texts) = self.style.rounded(values) {
+            return Ok(texts);
+        }
         let from = values.data_type();
         let local = cast(
             values,
@@ -113,9 +169,14 @@ impl SqlMode {
     /// Why the column cannot hold one of the values.
     pub fn assign(&self, values: &ArrayRef, to: &DataType) -> Result<ArrayRef, String> {
         let from = values.data_type();
-        if self.is_postgresql() && *to == DataType::Utf8 && has_other_text(from) {
+        let is_rounded = from.is_floating() && self.style.extra_float_digits.is_some();
+        if *to == DataType::Utf8 && (is_rounded || (self.is_postgresql() && has_other_text(from))) {
             return self.printed(values);
         }
+        let values = &match self.style.date_order {
+            order if order == DateOrder::default() || !holds_dates(to) => Arc::clone(values),
+            order => order.unambiguous_values(values).map_err(|error| error_message(&error))?,
+        };
         let Some(zone) = self.zone_for(to).or_else(|| self.zone_for(from)) else {
             return assign(values, to);
         };

@@ -14,6 +14,7 @@ use crate::vector;
 
 mod arrays;
 mod bytes;
+mod date_order;
 mod datetime_text;
 mod interval_text;
 mod local;
@@ -25,6 +26,7 @@ mod zone;
 pub use arrays::ArrayLiteral;
 use bytes::text_to_bytes;
 pub use bytes::{decode_escapes, decode_hex, parse_bytes};
+pub use date_order::{DateOrder, holds_dates};
 pub use interval_text::parse as parse_interval;
 pub use local::{cast_in, with_zone};
 pub use message::error_message;

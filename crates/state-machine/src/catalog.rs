@@ -96,8 +96,8 @@ pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use results::session_result;
 pub use schema_history::{SchemaEntry, SchemaHistory, encode_alike};
 pub use search::{
-    active_profile, all_indexes, index_named, indexes, profile_options, profiles, trials, tuning,
-    usable_indexes,
+    active_profile, all_indexes, index_named, index_schema, indexes, profile_options, profiles,
+    tables_with_index, trials, tuning, usable_indexes,
 };
 pub use storage::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, rescue};
 

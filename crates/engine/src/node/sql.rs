@@ -64,6 +64,11 @@ impl Node {
             .for_each(|session| session.set_zone(zone.filter(|it| *it != "UTC").map(Arc::from)));
     }
 
+    /// Sets the date order and the float digits of this handle's SQL session.
+    pub fn set_sql_text_style(&self, style: alluvium_query::TextStyle) {
+        self.session.iter().for_each(|session| session.set_style(style));
+    }
+
     /// Drops the temporary tables of this handle's SQL session.
     pub fn drop_temporary_tables(&self) {
         self.session.iter().for_each(|session| session.set_temporary(Temporary::default()));

@@ -79,7 +79,7 @@ impl SqlExecutor {
         if let Some(session) = &self.session {
             pending = Pending::clone(&session.temporary().pending);
             (pending.names, pending.zone) = (session.names(), session.zone());
-            pending.distribution = session.distribution();
+            (pending.style, pending.distribution) = (session.style(), session.distribution());
         }
         pending.effects = Some(Arc::new(self.tables.client_effects()));
         pending.now_ms = Some(self.cx.clock.wall_ms());
@@ -91,6 +91,7 @@ impl SqlExecutor {
         Ok(SqlMode {
             dialect: alluvium_state_machine::catalog::dialect(self.cx.view())?,
             zone: self.session.as_ref().and_then(|it| it.zone()),
+            style: self.session.as_ref().map(|it| it.style()).unwrap_or_default(),
         })
     }
 

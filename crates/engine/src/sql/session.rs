@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use alluvium_query::{Distribution, Pending, SessionNames};
+use alluvium_query::{Distribution, Pending, SessionNames, TextStyle};
 use alluvium_types::Step;
 
 use crate::effects::Connection;
@@ -25,6 +25,7 @@ struct State {
     temporary: Temporary,
     names: Arc<SessionNames>,
     zone: Option<Arc<str>>,
+    style: TextStyle,
     distribution: Option<Distribution>,
     lock_timeout: Option<Duration>,
     notices: Vec<String>,
@@ -59,6 +60,14 @@ impl SqlSession {
 
     pub(crate) fn set_zone(&self, zone: Option<Arc<str>>) {
         self.state().zone = zone;
+    }
+
+    pub(crate) fn style(&self) -> TextStyle {
+        self.state().style
+    }
+
+    pub(crate) fn set_style(&self, style: TextStyle) {
+        self.state().style = style;
     }
 
     pub(crate) fn distribution(&self) -> Option<Distribution> {

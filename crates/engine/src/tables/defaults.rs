@@ -217,7 +217,7 @@ impl Tables {
             tables: self.clone(),
             seen: for_defaults(seen),
             schema: target.schema.clone(),
-            mode: SqlMode { dialect: catalog::dialect(&view)?, zone: None },
+            mode: SqlMode { dialect: catalog::dialect(&view)?, ..SqlMode::default() },
             missing,
             masked,
             rows,

@@ -53,7 +53,9 @@ impl Coordinator {
     pub(crate) fn of(hub: &Arc<Hub>, sql: &Statement, scope: &Arc<QueryScope>) -> Option<Self> {
         let cluster = Arc::clone(hub.cluster.get()?);
         let setting = scope.pending.distribution.unwrap_or_else(|| *hub.setting());
-        (setting != Distribution::Off).then(|| Self {
+        // An offer has no text style, so a worker would plan another query.
+        let is_portable = scope.mode.style == crate::mode::TextStyle::default();
+        (is_portable && setting != Distribution::Off).then(|| Self {
             hub: Arc::clone(hub),
             cluster,
             sql: sql.clone(),

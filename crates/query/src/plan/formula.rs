@@ -112,7 +112,7 @@ pub(crate) fn compile(
     declared_types: &BTreeMap<String, String>,
 ) -> Result<Formula, Error> {
     let (dialect, parsed) = check::condition(stored, columns, build::name)?;
-    let mode = SqlMode { dialect, zone: None };
+    let mode = SqlMode { dialect, ..SqlMode::default() };
     state.config_mut().set_extension(Arc::new(mode.clone()));
     let marked = with_declared_types(&alluvium_rows::to_arrow(&inputs), declared_types);
     let plain =

@@ -14,6 +14,7 @@ use datafusion::logical_expr::{
 };
 
 use alluvium_functions::{Function, Kind as CallKind, Type, resolve};
+use alluvium_rows::cast::{DateOrder, holds_dates};
 
 use super::operand::{Kind, Operand, Scope};
 use super::rewrite::type_of;
@@ -113,6 +114,17 @@ impl Scope<'_> {
         self.resolve_scalar(expr)
     }
 
+    /// A kernel casts its own arguments, so the plan has no cast that shows which are dates.
+    fn read_dates(&self, args: &mut [Expr], function: &Function) -> PlanResult<()> {
+        let order = self.mode.style.date_order;
+        for (arg, to) in args.iter_mut().zip(function.parameters()) {
+            if order != DateOrder::Mdy && holds_dates(&to.data_type()) {
+                super::date_order::read_as_date(arg, &self.schema, order)?;
+            }
+        }
+        Ok(())
+    }
+
     fn cast_function(&self, value: &Expr, to: &DataType) -> Option<&'static str> {
         let from = matches!(to, DataType::Utf8 | DataType::Binary)
             .then(|| type_of(value, &self.schema))?;
@@ -170,6 +182,7 @@ impl Scope<'_> {
         };
         let to = field.map(|it| it.data_type().clone()).filter(holds_result).unwrap_or(own);
         make_exact(&mut self.operands(args.iter_mut()), &function);
+        self.read_dates(args, &function)?;
         *func = Arc::new(Resolved::udf(function, to));
         if let Some(strftime) = built_in {
             let mut nodes = 0..COPIED_NODES_MAX;

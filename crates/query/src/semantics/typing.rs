@@ -2,7 +2,8 @@
 
 use super::literals::Literals;
 use crate::error::Error;
-use crate::mode::SqlMode;
+use crate::mode::{SqlMode, TextStyle};
+use alluvium_rows::cast::DateOrder;
 use datafusion::sql::sqlparser::ast::Visit;
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ use super::numbers::{
 use super::operand::{Kind, Operand, Scope, has};
 use super::rewrite::{compared, edit_children, edit_expressions, replace};
 use super::vectors::unify_vectors;
-use super::{arrays, comparability, relations, rows, subqueries, times, windows};
+use super::{arrays, comparability, date_order, relations, rows, subqueries, times, windows};
 use crate::functions::aggregate::Aggregate;
 
 /// What typing needs to know of a statement.
@@ -46,12 +47,20 @@ impl Typing {
 }
 
 pub(crate) fn typed_plan(plan: LogicalPlan, typing: &Typing) -> PlanResult<LogicalPlan> {
-    Ok(type_plan(plan, typing)?.data)
+    let plan = type_plan(plan, typing)?.data;
+    match typing.mode.style.date_order {
+        DateOrder::Mdy => Ok(plan),
+        order => date_order::apply_to_plan(plan, order),
+    }
 }
 
 /// Types an expression without subqueries.
 pub(crate) fn typed_expr(mut expr: Expr, schema: DFSchema, typing: &Typing) -> PlanResult<Expr> {
-    Scope::of_columns(schema, typing).type_tree(&mut expr)?;
+    let (scope, order) = (Scope::of_columns(schema, typing), typing.mode.style.date_order);
+    scope.type_tree(&mut expr)?;
+    if order != DateOrder::Mdy {
+        date_order::apply(&mut expr, &scope.schema, order)?;
+    }
     Ok(expr)
 }
 
@@ -74,12 +83,18 @@ impl Scope<'_> {
     fn type_tree(&self, expr: &mut Expr) -> PlanResult<bool> {
         if let Some(dialect) = super::dialect::take_marker(expr) {
             let mut scope = self.clone();
-            scope.mode.dialect = dialect;
-            return scope.type_tree(expr).and(Ok(true));
+            (scope.mode.dialect, scope.mode.style) = (dialect, TextStyle::default());
+            scope.type_tree(expr)?;
+            // The operand is stored SQL, which the order of the statement must not reach.
+            if self.mode.style.date_order != DateOrder::Mdy {
+                date_order::apply(expr, &self.schema, DateOrder::Mdy)?;
+            }
+            return Ok(true);
         }
         Ok(self.expand(expr)?
             | self.widen_truncated_date(expr)
             | edit_children(expr, &mut |child| self.type_tree(child))?
+            | self.round_floats(expr)
             | self.adapt_operands(expr)?
             | self.localize_operands(expr)
             | self.resolve_call(expr)?

@@ -44,6 +44,8 @@ pub struct Pending {
     pub now_ms: Option<u64>,
     /// The session's time zone, as [`SqlMode::zone`].
     pub zone: Option<Arc<str>>,
+    /// The session's `DateStyle` and `extra_float_digits`.
+    pub style: crate::mode::TextStyle,
     /// The session's setting `distributed`; by default the node's.
     pub distribution: Option<Distribution>,
     /// The sequences whose positions the log does not have yet.
@@ -138,7 +140,7 @@ impl Pending {
     /// If the metadata cannot be read.
     pub fn mode(&self, view: &dyn View) -> Result<SqlMode, Error> {
         let dialect = catalog::dialect(&Previewed::new(view, self.catalog.as_ref()))?;
-        Ok(SqlMode { dialect, zone: self.zone.clone() })
+        Ok(SqlMode { dialect, zone: self.zone.clone(), style: self.style })
     }
 
     /// Returns changes under which a scan sees only unsealed rows.

@@ -106,7 +106,9 @@ impl Planner {
         expr: Expr,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Constraint, Error> {
-        let mut columns = Vec::new();
+        let (mut columns, mut expr) = (Vec::new(), expr);
+        stored((table, scope), expr.clone(), &mut columns)?;
+        self.rewrite_row_dates((table, scope), &mut expr)?;
         let kind = ConstraintKind::Check(stored((table, scope), expr, &mut columns)?);
         let constraint = Constraint::new(String::new(), columns, kind);
         let query =

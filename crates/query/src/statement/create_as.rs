@@ -23,7 +23,7 @@ pub(super) fn columns(
     }
     let fields = query.columns.fields().iter().enumerate().map(|(nth, field)| {
         let data_type = match (field.data_type(), declared_type(&query.plan, nth)) {
-            (own, _) if *mode == SqlMode::default() => own.clone(),
+            (own, _) if !mode.is_postgresql() && mode.zone.is_none() => own.clone(),
             (DataType::Decimal128(_, own), Some(DataType::Decimal128(precision, scale))) => {
                 DataType::Decimal128(precision, scale.max(*own))
             }

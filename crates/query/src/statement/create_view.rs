@@ -160,7 +160,8 @@ impl Planner {
             ParsedView::Rotate { name } => {
                 Ok(Change::RotateKey { name: self.view_named(&name, scope)? })
             }
-            ParsedView::Create { name, replaces, columns, question, redactions } => {
+            ParsedView::Create { name, replaces, columns, mut question, redactions } => {
+                self.rewrite_view_dates(&mut question, scope).await?;
                 let name = schemas::new_name(&Relation { parts: name }, scope)?;
                 if is_temporary(&name) {
                     if !redactions.is_empty() {

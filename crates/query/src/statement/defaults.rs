@@ -3,13 +3,14 @@
 use std::ops::ControlFlow;
 
 use crate::catalog::postgres::identifiers::named;
+use crate::mode::TextStyle;
 use crate::parse::calls::{arguments, call};
 use crate::parse::parameters::Literal;
 use crate::parse::statement::Statement;
 use crate::parse::{build, printed};
 use crate::scope::QueryScope;
 use crate::sequences;
-use alluvium_rows::cast::{cast, cast_in};
+use alluvium_rows::cast::{DateOrder, cast, cast_in, holds_dates};
 use alluvium_sql::IN_DIALECT;
 use alluvium_types::Dialect;
 use arrow::array::{AsArray as _, StringArray};
@@ -21,6 +22,7 @@ use datafusion::sql::sqlparser::ast::{Expr, Value, VisitorMut};
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{DatasetKey, Object, Schema, SequenceDefault, SequenceId};
 
+use super::stored_dates::{rewrite_constant, rewrite_default};
 use super::values::is_default;
 use crate::error::{Error, invalid};
 use crate::parse::walk::{Walk as _, WalkMut as _};
@@ -110,6 +112,7 @@ impl Defaults {
 fn parsed(stored: &str, column: &Field, current: Dialect) -> Result<Expr, Error> {
     let (own, text) = Dialect::of_stored(stored);
     let mut expr = parse_predicate(text)?.expr;
+    rewrite_constant(&mut expr, holds_dates(column.data_type()), DateOrder::default());
     add_offset(&mut expr, column.data_type(), "UTC");
     Ok(in_dialect(expr, own, current))
 }
@@ -162,11 +165,15 @@ pub(super) fn resolve(
     value: &mut Expr,
     default: Option<&String>,
     column: &Field,
-    dialect: Dialect,
+    (dialect, style): (Dialect, TextStyle),
 ) -> Result<(), Error> {
     if is_default(value) {
         *value = default
             .map_or_else(|| Ok(Expr::value(Value::Null)), |text| parsed(text, column, dialect))?;
+        // The marker also keeps the style of the session from what it encloses.
+        if style != TextStyle::default() && !matches!(value, Expr::Value(_)) {
+            *value = call(IN_DIALECT, vec![value.clone(), build::text(dialect.name())]);
+        }
     }
     Ok(())
 }
@@ -186,6 +193,7 @@ pub(super) fn stored(
         let what = "cannot refer to a column, a subquery or a parameter";
         return Err(invalid(format!("the default of column {column:?} {what}")));
     }
+    rewrite_default(value, to, mode.style.date_order)?;
     if let Some(zone) = &mode.zone {
         add_offset(value, to, zone);
     }

@@ -50,10 +50,11 @@ impl Planner {
     pub(super) fn generation(
         &self,
         (table, scope): (&DatasetAt, &QueryScope),
-        (column, value): (Ident, Expr),
+        (column, mut value): (Ident, Expr),
     ) -> Result<Constraint, Error> {
         let (column, mut read) = (spelled(&table.arrow, &column)?, Vec::new());
         checks::stored((table, scope), value.clone(), &mut read)?;
+        self.rewrite_row_dates((table, scope), &mut value)?;
         let properties =
             catalog::properties(scope.sources.view.as_ref(), &Object::Dataset(table.key()))?;
         let is_chained = |other: &Constraint| {

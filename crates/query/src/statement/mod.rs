@@ -68,6 +68,7 @@ mod returning;
 mod retype;
 pub(crate) mod scans;
 mod sequence;
+mod stored_dates;
 mod target;
 mod tokens;
 mod values;

@@ -116,6 +116,7 @@ pub(super) struct Target {
     /// See [`super::capture`].
     pub(super) captured: Vec<Expr>,
     pub(super) dialect: Dialect,
+    style: crate::mode::TextStyle,
     /// Whether it may give values to columns that are `GENERATED ALWAYS`.
     is_copy: bool,
     with: Option<With>,
@@ -152,6 +153,7 @@ impl Planner {
             qualifier: alias.map_or(name, |it| vec![it.clone()]),
             captured: Vec::new(),
             dialect: scope.mode.dialect,
+            style: scope.mode.style,
             is_copy: scope.pending.is_copy,
             with: with.cloned(),
             text: Arc::clone(&scope.text),
@@ -270,7 +272,7 @@ impl Target {
             return self.check_assignable(column);
         }
         let field = self.dataset.arrow.field_with_name(column).expect("it is a column");
-        defaults::resolve(value, self.defaults.get(column), field, self.dialect)
+        defaults::resolve(value, self.defaults.get(column), field, (self.dialect, self.style))
     }
 
     /// Prepares values for their columns.

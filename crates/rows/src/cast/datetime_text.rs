@@ -1,6 +1,7 @@
 //! The input formats of dates and timestamps beyond ISO 8601, such as `Jan 5, 2024 4:05 PM PST`.
 //!
-//! Ambiguous fields are in the order month, day, year: PostgreSQL's default `DateStyle`.
+//! Ambiguous fields are in the order month, day, year: PostgreSQL's default `DateStyle`. Text in
+//! another order is first rewritten by [`super::DateOrder`].
 
 use chrono::{Month, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Weekday};
 
@@ -29,16 +30,17 @@ struct Fields<'a> {
 
 pub(super) fn parse(text: &str) -> Option<Written> {
     let text = if text.trim().eq_ignore_ascii_case("epoch") { "1970-01-01 UTC" } else { text };
-    if TEXT_BYTES_MAX < text.len() {
-        return None;
-    }
-    let mut fields = Fields::default();
-    for word in text.split(|it: char| it.is_ascii_whitespace() || it == ',') {
-        fields.add(word)?;
-    }
+    let fields = Fields::of(text)?;
     let date = fields.date()?;
     let local = date.and_time(NaiveTime::MIN).checked_add_signed(fields.time()?)?;
     Some(Written { date, local, zone: fields.zone })
+}
+
+/// Returns the numbers of the date in a text, as slices of it, and whether the month is a word and
+/// the era is BC.
+pub(super) fn numbers(text: &str) -> Option<(Vec<&str>, bool, bool)> {
+    let fields = Fields::of(text)?;
+    Some((fields.numbers, fields.month.is_some(), fields.is_before_christ == Some(true)))
 }
 
 /// Sets a field, which may be written only once.
@@ -51,6 +53,17 @@ fn is_digit(symbol: char) -> bool {
 }
 
 impl<'a> Fields<'a> {
+    fn of(text: &'a str) -> Option<Self> {
+        if TEXT_BYTES_MAX < text.len() {
+            return None;
+        }
+        let mut fields = Self::default();
+        for word in text.split(|it: char| it.is_ascii_whitespace() || it == ',') {
+            fields.add(word)?;
+        }
+        Some(fields)
+    }
+
     fn add(&mut self, word: &'a str) -> Option<()> {
         match word.to_ascii_lowercase().as_str() {
             "" | "at" | "on" => return Some(()),

@@ -321,16 +321,17 @@ impl Transaction {
     /// Returns the changes, with the settings that the session has now.
     fn seen(&self) -> Arc<Pending> {
         let mut pending = Arc::clone(&self.pending);
-        let settings = self
-            .executor
-            .session
-            .as_ref()
-            .map(|session| (session.names(), session.zone(), session.distribution()));
+        let settings = self.executor.session.as_ref().map(|session| {
+            (session.names(), session.zone(), session.distribution(), session.style())
+        });
         if let Some(settings) = settings.filter(|it| {
-            it.0 != pending.names || it.1 != pending.zone || it.2 != pending.distribution
+            it.0 != pending.names
+                || it.1 != pending.zone
+                || it.2 != pending.distribution
+                || it.3 != pending.style
         }) {
             let pending = Arc::make_mut(&mut pending);
-            (pending.names, pending.zone, pending.distribution) = settings;
+            (pending.names, pending.zone, pending.distribution, pending.style) = settings;
         }
         pending
     }

@@ -226,6 +226,7 @@ impl Tables {
         (at, mut pending): (LogIndex, Arc<Pending>),
     ) -> Result<(), Error> {
         Arc::make_mut(&mut pending).zone = None;
+        Arc::make_mut(&mut pending).style = alluvium_query::TextStyle::default();
         let query = violations(name, checks, pending.mode(self.cx.view())?.dialect)?;
         let request = QueryRequest {
             pending,

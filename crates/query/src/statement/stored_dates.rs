@@ -1,0 +1,172 @@
+//! Ambiguous dates in SQL that is stored: views, constraints, generated columns and defaults.
+//!
+//! Stored SQL is read in the default date order. The dates of an author with another `DateStyle`
+//! are rewritten with the year first, or refused (ADR 0091).
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "few tokens and expressions are strings")]
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use alluvium_rows::cast::{DateOrder, holds_dates};
+use alluvium_types::Dialect;
+use datafusion::arrow::datatypes::DataType;
+use datafusion::sql::sqlparser::ast::{
+    DataType as SqlType, Expr, TypedString, Value, ValueWithSpan, VisitMut, VisitorMut,
+};
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+
+use super::exact_name;
+use crate::error::Error;
+use crate::exec::error_mapping::from_datafusion;
+use crate::lower;
+use crate::parse::build::{self, Rows};
+use crate::parse::statement::Statement;
+use crate::parse::walk::WalkMut as _;
+use crate::plan::Planner;
+use crate::scope::QueryScope;
+use crate::semantics::date_order::{TypedLiterals, ambiguous_literal};
+use crate::semantics::typed_plan;
+use crate::snapshot::DatasetAt;
+
+/// The memory of a session that only plans.
+const PLANNING_BYTES: usize = 16 * 1024 * 1024;
+
+impl Planner {
+    /// Rewrites the ambiguous dates in the query of a new view.
+    pub(super) async fn rewrite_view_dates(
+        &self,
+        tokens: &mut [TokenWithSpan],
+        scope: &Arc<QueryScope>,
+    ) -> Result<(), Error> {
+        if scope.mode.style.date_order == DateOrder::default() {
+            return Ok(());
+        }
+        let query = Statement::from(&*scope.text).with_tokens(tokens.to_vec());
+        let scope = Arc::new(QueryScope { bound: Arc::default(), ..QueryScope::clone(scope) });
+        let names = self.resolve(&query, &scope)?.2;
+        Box::pin(self.bind_views(&names, &scope, PLANNING_BYTES)).await?;
+        let literals = self.typed_literals(&query, &scope)?;
+        for token in tokens {
+            match &mut token.token {
+                Token::SingleQuotedString(text)
+                | Token::EscapedStringLiteral(text)
+                | Token::NationalStringLiteral(text)
+                | Token::UnicodeStringLiteral(text) => literals.rewrite(text)?,
+                Token::DollarQuotedString(text) => literals.rewrite(&mut text.value)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Rewrites the ambiguous dates in an expression over the rows of a table.
+    pub(super) fn rewrite_row_dates(
+        &self,
+        (table, scope): (&DatasetAt, &QueryScope),
+        expr: &mut Expr,
+    ) -> Result<(), Error> {
+        if scope.mode.style.date_order == DateOrder::default() {
+            return Ok(());
+        }
+        let rows = Rows::of(build::table(exact_name(table.name()), None));
+        let query = scope.derive(rows.select(vec![build::item(expr.clone(), "value")]));
+        let literals = self.typed_literals(&query, &Arc::new(scope.clone()))?;
+        each_string(expr, &mut |text| literals.rewrite(text))
+    }
+
+    fn typed_literals(
+        &self,
+        query: &Statement,
+        scope: &Arc<QueryScope>,
+    ) -> Result<TypedLiterals, Error> {
+        let (statement, typing, _) = self.resolve(query, scope)?;
+        lower::statement(&statement, &self.state(scope, PLANNING_BYTES)?)
+            .and_then(crate::plan::formats::coerce)
+            .and_then(|plan| typed_plan(plan, &typing))
+            .and_then(|plan| TypedLiterals::of(&plan, scope.mode.style.date_order))
+            .map_err(|error| from_datafusion(error, &scope.stats, PLANNING_BYTES))
+    }
+}
+
+/// Rewrites the ambiguous dates of a new default for a column of type `to`.
+pub(super) fn rewrite_default(
+    value: &mut Expr,
+    to: &DataType,
+    order: DateOrder,
+) -> Result<(), Error> {
+    if order == DateOrder::default() || rewrite_constant(value, holds_dates(to), order) {
+        return Ok(());
+    }
+    value.walk_all(&mut Constants(order));
+    each_string(value, &mut |text| match order.unambiguous(text) {
+        Some(_) => Err(ambiguous_literal(text, order)),
+        None => Ok(()),
+    })
+}
+
+/// Returns whether a value is a string within any casts. Rewrites it if it is read as a date, by
+/// one of those or because `is_date`.
+pub(super) fn rewrite_constant(value: &mut Expr, is_date: bool, order: DateOrder) -> bool {
+    let names_date = |name: &SqlType| {
+        is_date || lower::data_type(name, Dialect::default()).is_ok_and(|it| holds_dates(&it))
+    };
+    let (literal, is_date) = match value {
+        Expr::Nested(inner) => return rewrite_constant(inner, is_date, order),
+        Expr::Cast { expr, data_type, .. } => {
+            return rewrite_constant(expr, names_date(data_type), order);
+        }
+        Expr::Array(array) => {
+            let each = array.elem.iter_mut().map(|it| rewrite_constant(it, is_date, order));
+            return each.filter(|is_constant| !is_constant).count() == 0;
+        }
+        Expr::TypedString(TypedString { data_type, value, .. }) => (value, names_date(data_type)),
+        Expr::Value(literal) => (literal, is_date),
+        _ => return false,
+    };
+    let Some(text) = string_of(&mut literal.value) else { return false };
+    if let Some(rewritten) = order.unambiguous(text).filter(|_| is_date) {
+        *text = rewritten;
+    }
+    true
+}
+
+/// Rewrites the strings that are cast to dates.
+struct Constants(DateOrder);
+
+impl VisitorMut for Constants {
+    type Break = ();
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        rewrite_constant(expr, false, self.0);
+        ControlFlow::Continue(())
+    }
+}
+
+fn string_of(value: &mut Value) -> Option<&mut String> {
+    match value {
+        Value::SingleQuotedString(text)
+        | Value::EscapedStringLiteral(text)
+        | Value::NationalStringLiteral(text)
+        | Value::UnicodeStringLiteral(text) => Some(text),
+        Value::DollarQuotedString(text) => Some(&mut text.value),
+        _ => None,
+    }
+}
+
+type Edit<'a> = dyn FnMut(&mut String) -> Result<(), Error> + 'a;
+
+fn each_string(tree: &mut impl VisitMut, edit: &mut Edit<'_>) -> Result<(), Error> {
+    struct Strings<'a, 'e>(&'a mut Edit<'e>);
+    impl VisitorMut for Strings<'_, '_> {
+        type Break = Error;
+
+        fn pre_visit_value(&mut self, value: &mut ValueWithSpan) -> ControlFlow<Error> {
+            match string_of(&mut value.value).map(&mut *self.0) {
+                Some(Err(error)) => ControlFlow::Break(error),
+                _ => ControlFlow::Continue(()),
+            }
+        }
+    }
+    tree.walk_mut(&mut Strings(edit)).break_value().map_or(Ok(()), Err)
+}
