@@ -22,6 +22,7 @@ SERVER_ENV: dict[str, str] = {}
 # The errors that are never a correct response to a step.
 FAILURES = {"INTERNAL", "CORRUPT", "DEADLINE", "UNAVAILABLE", "UNAUTHENTICATED", "LIMIT"}
 FAILURE_SQLSTATES = ("XX", "57", "08", "28", "53", "40003")
+IDLE = psycopg.pq.TransactionStatus.IDLE
 
 
 class Mismatch(Exception):
@@ -235,7 +236,9 @@ class Lake(ExitStack):
             for text in statements:
                 cursor = sessions[key].execute(text, prepare=False)
         except psycopg.Error as error:
-            if key in sessions:
+            # A statement that fails alone leaves nothing in its session.
+            is_idle = key in sessions and sessions[key].info.transaction_status == IDLE
+            if key in sessions and not (is_idle and len(statements) == 1):
                 sessions.pop(key).close()
             if error.sqlstate is None or error.sqlstate.startswith(FAILURE_SQLSTATES):
                 raise Mismatch("error", f"{error.sqlstate} {error}") from None

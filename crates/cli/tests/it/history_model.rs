@@ -1,4 +1,5 @@
-//! Random steps of the history features, compared with a model (`tests/history`).
+//! The history features, compared with models: in random steps (`tests/history`), and crossed with
+//! each kind of definition change (`tests/matrix`).
 
 use std::path::Path;
 use std::process::Command;
@@ -6,9 +7,13 @@ use std::process::Command;
 use crate::support::Ran;
 
 fn check(options: &str) {
+    run("history", options);
+}
+
+fn run(suite: &str, options: &str) {
     let python = std::env::var("ALLUVIUM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let mut command = Command::new(python);
-    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/history/run.py"));
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../tests/{suite}/run.py")));
     command.args(["--binary", env!("CARGO_BIN_EXE_alluvium")]).args(options.split(' '));
     Ran::of(command.env("PYTHONDONTWRITEBYTECODE", "1").output().expect("starts")).ok();
 }
@@ -18,7 +23,22 @@ fn a_lake_equals_its_model_after_random_steps() {
     check("--seed 1 --seeds 5 --jobs 3");
 }
 
+#[test]
+fn every_kind_of_change_is_in_the_matrix_and_a_sample_of_its_cells_passes() {
+    run("matrix", "--seed 1");
+}
+
 mod slow {
+    #[test]
+    fn the_first_half_of_the_matrix_passes() {
+        super::run("matrix", "--all --part 1/2");
+    }
+
+    #[test]
+    fn the_second_half_of_the_matrix_passes() {
+        super::run("matrix", "--all --part 2/2");
+    }
+
     #[test]
     fn a_lake_equals_its_model_with_files_by_reference_and_distribution_forced() {
         super::check("--seed 50 --seeds 2 --jobs 2 --nodes 3 --scale-out --tiny-writes");
