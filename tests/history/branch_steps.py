@@ -69,9 +69,13 @@ def merge_branch(trial: Trial, s: Step):
     for table, state in merge.changed.items():
         table.write(state)
     created = [model.clone(table, MAIN, table.now) for table in merge.created]
+    before = model.schemas(MAIN)
     for name, exists in branch.schemas.items():
         if exists != (name in branch.schemas_at_start):
             model.branches[MAIN].schemas[name] = exists
+        # Where both sides have created a schema, main keeps its own.
+        if exists and name in branch.created - (before - branch.schemas_at_start):
+            model.note_new_schema(MAIN, name)
     forget_branch(trial, s)
     for table in [*merge.changed, *created]:
         if any(state.is_annotated for state in [table.now, *(it for _, it in table.history)]):
@@ -87,5 +91,7 @@ def create_or_drop_schema(trial: Trial, s: Step):
     need(not exists or name in branch.schemas)
     trial.execute(s.branch, f"{'DROP' if exists else 'CREATE'} SCHEMA {name}")
     branch.schemas[name] = not exists
+    if not exists:
+        trial.model.note_new_schema(s.branch, name)
     for other in trial.model.branches:
         compare_schemas(trial, other)

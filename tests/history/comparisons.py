@@ -5,13 +5,13 @@ from collections.abc import Iterable
 
 from feed import check_changes
 from lake import Mismatch
-from model import KEY, MAIN, Column, Row, Table, View, bag
+from model import FIRST, MAIN, Column, Row, Table, View, bag, plain
 from resolution import Found, Past, allowed, feed_after, if_permitted, read_table, read_view
 from row_steps import literal
 from steps import Step, comparison, need
 from trial import Trial
 
-TYPES = {"INT": "int32", "BIGINT": "int64", "TEXT": "utf8"}
+TYPES = {"INT": "int32", "BIGINT": "int64", "TEXT": "utf8", "DATE": "date32"}
 
 
 def check_equal(kind: str, found, expected) -> None:
@@ -21,7 +21,7 @@ def check_equal(kind: str, found, expected) -> None:
 
 def check_rows(kind: str, result: tuple, columns: tuple[Column, ...], rows: Iterable[Row]) -> None:
     check_equal(kind, result[0], [it.name for it in columns])
-    found, expected = Counter(result[1]), bag(rows, columns)
+    found, expected = Counter(map(plain, result[1])), bag(rows, columns)
     if found != expected:
         extra, missing = (list(it.elements()) for it in (found - expected, expected - found))
         raise Mismatch(kind, f"extra rows {extra}, missing rows {missing}")
@@ -37,7 +37,7 @@ def compare_catalog(trial: Trial, branch: str, listed: list[dict] | None = None)
         table = tables[found["name"]]
         columns = [(it["name"], it["type"]) for it in found["columns"]]
         expected = [(it.name, TYPES[it.type]) for it in table.now.columns]
-        key = [table.now.key.name] if table.key else []
+        key = [table.now.by_id(table.now.key).name] if table.now.has_key else []
         check_equal(
             "definition",
             (branch, table.name, columns, found["key_columns"], found["lance"]),
@@ -91,6 +91,32 @@ def compare_annotations(trial: Trial, table: Table) -> None:
     check_equal("annotations", found, expected)
 
 
+def compare_limits(trial: Trial, table: Table) -> None:
+    """Compares lengths, `NOT NULL`, constraints, the enforcement of the key, and the TTL."""
+    trial.counts["comparisons", "limits"] += 1
+    state, (schema, _, name) = table.now, table.name.rpartition(".")
+    where = f"WHERE table_schema = '{schema or 'public'}' AND table_name = '{name}'"
+
+    def select(text: str) -> list[tuple]:
+        return trial.lake.in_session(table.branch, [f"SELECT {text}"])[1]
+
+    found = select(f"character_maximum_length, is_nullable FROM information_schema.columns {where}")
+    expected = [(it.length, "NO" if it.is_required else "YES") for it in state.columns]
+    check_equal(f"lengths and NOT NULL of {table.name}", found, expected)
+
+    listed = "information_schema.table_constraints"
+    found = select(f"constraint_name, constraint_type, enforced FROM {listed} {where}")
+    found = [(it[0].rpartition("_")[2], *it[1:]) for it in found]
+    expected = [(it.name, "UNIQUE" if it.is_unique else "CHECK", "YES") for it in state.constraints]
+    expected += [("pkey", "PRIMARY KEY", "YES" if state.is_enforced else "NO")] * state.has_key
+    check_equal(f"constraints of {table.name}", sorted(found), sorted(expected))
+
+    if any(it.type == "DATE" for it in state.columns):
+        found = select(f"ttl_column FROM system.clustering WHERE dataset = '{table.name}'")
+        expected = [state.by_id(state.ttl).name] if state.ttl else []
+        check_equal(f"TTL of {table.name}", [it for (it,) in found if it], expected)
+
+
 def compare_schemas(trial: Trial, branch: str) -> None:
     trial.counts["comparisons", "schemas"] += 1
     query = "SELECT nspname FROM pg_namespace WHERE nspname LIKE 'z_'"
@@ -118,8 +144,8 @@ def select(trial: Trial, s: Step, source: str, past: Past | None, found: Found |
 def lookup(trial: Trial, s: Step):
     table, key = trial.table(s), s.keys[0]
     found = if_permitted(Found(table, table.now), trial.user(s), s.branch)
-    if result := select(trial, s, f"{s.table} WHERE {table.now.key.name} = {key}", None, found):
-        rows = [row for row in table.now.rows if row[KEY] == key]
+    if result := select(trial, s, f"{s.table} WHERE {table.now.first.name} = {key}", None, found):
+        rows = [row for row in table.now.rows if row[FIRST] == key]
         check_rows("lookup", result, table.now.columns, rows)
 
 
@@ -136,7 +162,7 @@ def table_as_of(trial: Trial, s: Step):
 def check_view(result: tuple, view: View, found: Found) -> None:
     rows = found.state.rows
     if view.kind == "simple":
-        check_rows("view", result, view.columns, [row for row in rows if row[KEY] % 2 == 1])
+        check_rows("view", result, view.columns, [row for row in rows if row[FIRST] % 2 == 1])
     elif view.kind == "query":
         distinct = {tuple(row.get(it.id) for it in view.columns): row for row in rows}
         check_rows("view", result, view.columns, distinct.values())
@@ -186,3 +212,4 @@ def listing(trial: Trial, s: Step):
 @comparison(0.3, "columns", "branches")
 def annotations(trial: Trial, s: Step):
     compare_annotations(trial, trial.table(s))
+    compare_limits(trial, trial.table(s))

@@ -1,24 +1,25 @@
 """Erasure: the tables that it must reach, and the check that their rows are gone."""
 
 from lake import Mismatch, poll
-from model import KEY, Erasure, Model, State, Table
+from model import FIRST, Erasure, Model, State, Table
 from outside_readers import stored_cells
 from steps import Step, need, step
 from trial import Trial
 
 
 def reached_by(model: Model, named: Table) -> list[Table]:
-    """Returns the tables that ever bore the name and have the same key, and their relatives."""
+    """Returns the tables that ever bore the name and had the same key, and their relatives."""
 
     def key_names(table: Table) -> set[str]:
-        # The types need no check: every key here is an INT, or was widened from one.
-        return {state.key.name for _, state in table.history if table.key}
+        return {it.by_id(it.key).name for it in table.states() if it.has_key}
 
+    # The types need no check: a first column is always an integer, and other keys are erased
+    # only within one family.
+    wanted = {it.by_id(it.key).name for it in named.states() if it.key == named.now.key}
     families = {
         table.family
         for table in model.stored()
-        if key_names(table) & key_names(named)
-        and any(state.name == named.name for _, state in table.history)
+        if key_names(table) & wanted and any(state.name == named.name for _, state in table.history)
     }
     return [table for table in model.tables if table.family in families]
 
@@ -27,7 +28,7 @@ def cells(model: Model) -> set[tuple]:
     """Returns each value that any table has ever had, with the key of its row."""
     states: list[State] = [state for table in model.tables for _, state in table.history]
     rows = (row for state in states for row in state.rows)
-    return {(row[KEY], value) for row in rows for column, value in row.items() if column != KEY}
+    return {(row[FIRST], value) for row in rows for column, value in row.items() if column != FIRST}
 
 
 def wait_until_complete(trial: Trial, erasure_id: int) -> dict:
@@ -46,22 +47,48 @@ def verify_erasure(trial: Trial, erasure_id: int) -> None:
         raise Mismatch("erase verify", receipt)
 
 
-@step(0.6, "erasure")
+def can_erase(tables: list[Table], column: int, keys: frozenset) -> bool | None:
+    """An erasure may be refused only if a table has had another key, and must be without one."""
+    if any(it.now.without(keys, column) != it.now and not it.now.has_key for it in tables):
+        return False
+    types = {it.by_id(column).type for table in tables for it in table.states() if it.by_id(column)}
+    is_same = all(it.key == column for table in tables for it in table.states())
+    return True if is_same and len(types) == 1 else None
+
+
+def is_unambiguous(tables: list[Table], column: int, keys: frozenset) -> bool:
+    """The model does not follow a row through another key to where it lacks the column."""
+    states = [it for table in tables for it in table.states()]
+    rows = [row for state in states for row in state.rows]
+    values = {it for row in rows if row.get(column) in keys for it in row.items()}
+    is_text = {it.by_id(column).type == "TEXT" for it in states if it.by_id(column)}
+    is_followed = any(values & row.items() for row in rows if column not in row)
+    return len({it.family for it in tables}) == len(is_text) == 1 and not is_followed
+
+
+@step(0.6, "erasure", "keys")
 def erase(trial: Trial, s: Step):
     model, named = trial.model, trial.table(s)
-    need(named.key and named.now.rows)
-    keys = frozenset([s.choose(named.now.rows)[KEY], s.keys[0]])
+    need(named.now.has_key and named.now.rows)
+    column, tables = named.now.key, reached_by(model, named)
+    keys = frozenset([s.choose(named.now.rows)[column], *s.keys[: column == FIRST]])
+    need(column == FIRST or is_unambiguous(tables, column, keys))
     path, body = f"/catalog/datasets/by-name/{named.name}/erase", {"keys": [[it] for it in keys]}
-    erasure_id = trial.lake.post(path, body, s.branch)["id"]
+    allowed = can_erase([it for it in tables if not it.is_purged], column, keys)
+    if not (begun := trial.expect(allowed, lambda: trial.lake.post(path, body, s.branch))):
+        trial.affects_all = True
+        return
+    erasure_id = begun["id"]
+    trial.counts["outcomes", "erased" if allowed else "erased across a change of the key"] += 1
     if s.flag and (damage := trial.lake.post("/cluster/verify")["damage"]):
         raise Mismatch("verify during an erasure", damage)
     wait_until_complete(trial, erasure_id)
 
-    before, tables = cells(model), reached_by(model, named)
+    before = cells(model)
     for table in tables:
-        table.history = [(index, state.without(keys)) for index, state in table.history]
-        table.now = table.now.without(keys)
-    model.erasures.append(Erasure(erasure_id, keys, frozenset(it.id for it in tables)))
+        table.history = [(index, it.without(keys, column)) for index, it in table.history]
+        table.now = table.now.without(keys, column)
+    model.erasures.append(Erasure(erasure_id, column, keys, frozenset(it.id for it in tables)))
     # A value that was copied into an unrelated table stays.
     erased = before - cells(model)
     for node in trial.lake.nodes:

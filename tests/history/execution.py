@@ -9,13 +9,14 @@ from pathlib import Path
 
 import branch_steps  # noqa: F401 - each of these modules registers its steps
 import constraint_steps  # noqa: F401
+import definition_steps  # noqa: F401
 import table_steps  # noqa: F401
 import user_steps  # noqa: F401
-from comparisons import compare_all, compare_catalog, compare_rows, compare_users
+from comparisons import compare_all, compare_catalog, compare_limits, compare_rows, compare_users
 from feed import close_streams
 from generator import Generator
 from lake import Lake, Mismatch, Refused
-from model import MAIN
+from model import MAIN, Table
 from operation_steps import verify
 from steps import KINDS, Inapplicable, Step
 from trial import Trial
@@ -23,6 +24,14 @@ from trial import Trial
 COMPARISONS_PER_STEP = 2
 # How often a kind gets new fields before another kind is chosen.
 TRIES_PER_KIND = 6
+
+
+def has_new_limits(table: Table) -> bool:
+    """For a table whose last change is not yet recorded. Only a clone starts with constraints."""
+    if table.history:
+        before = table.history[-1][1]
+        return before.limits != table.now.limits or before.is_dropped
+    return table.is_clone and not table.origin
 
 
 @dataclass
@@ -65,6 +74,7 @@ class Execution:
             try:
                 lake.bootstrap(self.nodes)
                 trial.execute(MAIN, "CREATE SCHEMA s")
+                trial.execute(MAIN, "ALTER SYSTEM PAUSE JOB ttl")
                 trial.record(0)
                 run_steps(trial)
                 compare_all(trial)
@@ -100,9 +110,12 @@ class Execution:
 
     def compare_changes(self, trial: Trial, step: Step) -> None:
         changed = [it for it in trial.model.tables if not it.history or it.history[-1][1] != it.now]
+        limited = [it for it in changed if it.is_live and has_new_limits(it)]
         self.recent = [(it.branch, it.name) for it in changed] or self.recent
         close_streams(trial, only_dropped=True)
         compare_catalog(trial, MAIN, trial.record(step.number))
+        for table in limited:
+            compare_limits(trial, table)
         if trial.affects_all:
             compare_all(trial)
             return

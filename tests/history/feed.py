@@ -15,8 +15,16 @@ from contextlib import suppress
 from urllib.parse import quote
 
 from lake import WAIT_SECONDS, Lake, Mismatch, Refused, error_of
-from model import KEY, Column, Consumer, Model, Row, Table, bag, project
-from resolution import Found, allowed, feed_after, if_permitted, read_feed
+from model import Column, Consumer, Model, Row, Table, bag, plain, project
+from resolution import (
+    Found,
+    allowed,
+    feed_after,
+    if_permitted,
+    is_rewritten,
+    read_changes,
+    read_feed,
+)
 from steps import Step, comparison, need, step
 from trial import Trial
 
@@ -46,7 +54,7 @@ def check_changes(
         raise Mismatch("feed", f"it has the columns {names}")
     if [it[0] for it in changes] != sorted(it[0] for it in changes):
         raise Mismatch("feed", f"it is out of order: {changes}")
-    for _, change, *values in changes:
+    for _, change, *values in map(plain, changes):
         apply(rows, change, dict(zip((it.id for it in columns), values, strict=True)), columns)
     check_copy(bag(rows, columns), bag(after, columns))
 
@@ -61,7 +69,7 @@ def check_copy(found: Counter, expected: Counter) -> None:
 def changes(trial: Trial, s: Step):
     need(s.branch in trial.model.branches)
     index, user = trial.point(s).index, trial.user(s)
-    found = if_permitted(read_feed(trial.model, s.branch, s.table, index), user, s.branch)
+    found = if_permitted(read_changes(trial.model, s.branch, s.table, index), user, s.branch)
     need(found or s.table in trial.tables(s))
     text = f"SELECT * FROM changes('{s.table}', {index})"
     if result := trial.expect(allowed(found), lambda: trial.lake.query(s.branch, text, user)):
@@ -149,7 +157,7 @@ def forget_erased(model: Model, table: Table, rows: list[Row], index: int) -> No
     """An `erase` change has no keys. A real consumer finds them by comparing with the table."""
     for erasure in model.erasures:
         if erasure.id == index and table.id in erasure.tables:
-            rows[:] = [row for row in rows if row[KEY] not in erasure.keys]
+            rows[:] = [row for row in rows if row.get(erasure.column) not in erasure.keys]
 
 
 def apply_event(model: Model, consumer: Consumer, table: Table, event: dict) -> None:
@@ -236,6 +244,8 @@ def changes_after_cursor(trial: Trial, s: Step):
     model = trial.model
     consumer = s.choose([it for it in model.consumers.values() if not it.is_within_write])
     found = continuation(model, consumer)
+    if found and is_rewritten(found.table, consumer.index, found.table.now):
+        found = Found(found.table, found.state, is_optional=True)
     text = f"SELECT * FROM changes('{consumer.name}', '{consumer.cursor}')"
     if result := trial.expect(allowed(found), lambda: trial.lake.query(consumer.branch, text)):
         table = found.table

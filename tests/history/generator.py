@@ -9,6 +9,9 @@ from steps import COLUMNS, FORMS, KEYS, KINDS, TABLES, TAGS, TOPICS, USERS, VIEW
 FAVOR = 4
 EDIT = "insert|update|delete|upsert|transaction|add_column|drop_column|rename_column|set_default"
 EDIT += "|comment|rename|exchange_names|rebuild|drop|create|expire|restore_table|add_generated"
+LIMIT = "change_key|convert_column|set_length|set_or_drop_not_null|add_constraint|drop_constraint"
+LIMIT += "|set_or_reset_ttl"
+WRITE = "insert|update|upsert|load"
 MOVE = "rename|exchange_names|rebuild"
 
 # A weight, a topic, and steps that mostly use the same table, column, view, user and tag.
@@ -32,6 +35,15 @@ SCENARIOS = [
     (0.2, "erasure", f"set_lance read_lance {MOVE} restart erase"),
     (0.4, "files", f"set_lance read_lance {MOVE} read_lance"),
     (0.4, "files", f"read_delta {MOVE} read_delta"),
+    (1, "limits", f"create_branch @{LIMIT} {WRITE}|{LIMIT} merge_branch {WRITE}"),
+    (1, "limits", f"create_branch @{WRITE} {LIMIT} merge_branch"),
+    (0.5, "limits", f"switch_dialect set_length {WRITE} create_branch @set_length merge_branch"),
+    (0.7, "limits", f"{WRITE} create_tag delete {LIMIT} clone|restore_table {WRITE}"),
+    (0.3, "limits", "add_date_column insert set_or_reset_ttl clone|create_branch run_ttl"),
+    (0.5, "keys", "create_branch @change_key|insert change_key|insert merge_branch insert"),
+    (0.4, "keys", "update clone|create_branch change_key|convert_column erase"),
+    (0.3, "keys", "change_key update|insert change_key erase"),
+    (0.7, "views", "convert_column|widen_column create_view convert_column|widen_column"),
     (0.1, "history", f"back_up {EDIT} {MOVE} restore_backup"),
 ]
 

@@ -4,8 +4,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from model import KEY, MAIN, Column, Model, Row, State, Table, bag, project
-from steps import KEYS
+from model import MAIN, Branch, Column, Model, Row, State, Table, bag, project
 
 
 class Conflict(Exception):
@@ -43,11 +42,23 @@ def plan_merge(model: Model, branch: str) -> Merge:
     names = [merge.changed.get(it, it.now).name for it in kept] + [it.name for it in merge.created]
     if len(set(names)) < len(names):
         raise Conflict("two tables would have one name")
+    check_schemas(model, model.branches[branch])
     return merge
+
+
+def check_schemas(model: Model, branch: Branch) -> None:
+    for name in branch.schemas_at_start:
+        is_replaced = branch.schemas[name] and name in branch.created
+        if name not in model.schemas(MAIN):
+            if is_replaced:
+                raise Conflict(f"the schema {name} was replaced on the branch, and dropped on main")
+        elif (is_replaced or not branch.schemas[name]) and name in branch.created_on_main:
+            raise Conflict(f"the schema {name} was dropped on the branch, and replaced on main")
 
 
 def plan_pair(model: Model, ours: Table, theirs: Table, merge: Merge) -> None:
     base = ours.history[0][1]
+    is_erased = any(ours.id in it.tables for it in model.erasures)
     if not ours.is_live:
         if not theirs.is_live:
             return
@@ -60,13 +71,26 @@ def plan_pair(model: Model, ours: Table, theirs: Table, merge: Merge) -> None:
     elif not is_same(ours.now, base):
         if not theirs.is_live:
             raise Conflict(f"{ours.name} was changed on the branch, and dropped on main")
-        merge.changed[theirs] = merge_states(base, ours.now, theirs.now, bool(ours.key))
-        if any(not by_id(base, it) and not theirs.now.column(it.name) for it in ours.now.generated):
+        if is_reshaped(base, ours.now) or is_reshaped(base, theirs.now):
+            raise Conflict(f"the key, a type or a NOT NULL of {ours.name} was changed")
+        merge.changed[theirs] = merge_states(base, ours.now, theirs.now)
+        new = (it for it in ours.now.generated if not by_id(base, it))
+        if ours.now.constraints - base.constraints or any(
+            not theirs.now.column(it.name) for it in new
+        ):
             if bag(theirs.now.rows, base.columns) != bag(base.rows, base.columns):
-                raise Conflict(f"{ours.name} got a generated column, and was written to on main")
-            merge.may_conflict |= theirs.writes != ours.writes_of_origin
+                raise Conflict(f"{ours.name} got a constraint, and was written to on main")
+            merge.may_conflict |= theirs.writes != ours.writes_of_origin or is_erased
         if model.breaks_view(theirs, theirs.now, merge.changed[theirs], is_merge=True):
             raise Conflict(f"a view uses a changed column of {theirs.name}")
+    elif theirs.is_live and is_reshaped(base, theirs.now):
+        # The rows cannot be compared, so a write without an effect counts too.
+        merge.may_conflict |= bool(ours.writes) or is_erased
+
+
+def is_reshaped(base: State, side: State) -> bool:
+    is_relaxed = (it.is_required and not (by_id(side, it) or it).is_required for it in base.columns)
+    return not side.can_read(base) or any(is_relaxed)
 
 
 def is_same(one: State, other: State) -> bool:
@@ -74,7 +98,7 @@ def is_same(one: State, other: State) -> bool:
     return has_same_rows and replace(one, rows=()) == replace(other, rows=())
 
 
-def merge_states(base: State, ours: State, theirs: State, has_key: bool) -> State:
+def merge_states(base: State, ours: State, theirs: State) -> State:
     name = three_way("the name", base.name, ours.name, theirs.name)
     comment = three_way("the comment", base.comment, ours.comment, theirs.comment)
     if shape(base) not in (shape(ours), shape(theirs)):
@@ -84,9 +108,38 @@ def merge_states(base: State, ours: State, theirs: State, has_key: bool) -> Stat
     for column in base.columns:
         for side in (ours, theirs):
             if by_id(side, column) and all(it.id != column.id for it in columns):
-                check_unused(column, base, side, has_key)
-    merge_rows = merge_keyed if has_key else merge_keyless
-    return State(name, columns, comment=comment).with_rows(merge_rows(base, ours, theirs, columns))
+                check_unused(column, base, side)
+    sides = [replace(it, ttl=kept_ttl(it, base, columns)) for it in (base, ours, theirs)]
+    merged = State(
+        name,
+        columns,
+        comment=comment,
+        key=base.key,
+        is_enforced=three_way("the enforcement", *(it.is_enforced for it in sides)),
+        constraints=merge_constraints(base, ours, theirs, columns),
+        ttl=three_way("the TTL", *(it.ttl for it in sides)),
+    )
+    merge_rows = merge_keyed if base.has_key else merge_keyless
+    merged = merged.with_rows(merge_rows(base, ours, theirs, columns))
+    if not merged.is_valid:
+        raise Conflict("the merged rows violate the merged definition")
+    return merged
+
+
+def kept_ttl(side: State, base: State, columns: tuple[Column, ...]) -> int | None:
+    if side.ttl is None or any(it.id == side.ttl for it in columns):
+        return side.ttl
+    if side.ttl != base.ttl:
+        raise Conflict("one side dropped a column, and the other gave it a TTL")
+    return None
+
+
+def merge_constraints(base: State, ours: State, theirs: State, columns: tuple[Column, ...]):
+    ids = {it.id for it in columns}
+    added = (ours.constraints | theirs.constraints) - base.constraints
+    if any(it.column not in ids for it in added):
+        raise Conflict("one side dropped a column, and the other gave it a constraint")
+    return added | (ours.constraints & theirs.constraints)
 
 
 def shape(state: State) -> set[tuple]:
@@ -94,7 +147,7 @@ def shape(state: State) -> set[tuple]:
 
 
 def by_id(state: State, column: Column) -> Column | None:
-    return next((it for it in state.columns if it.id == column.id), None)
+    return state.by_id(column.id)
 
 
 def pair_added_columns(base: State, ours: State, theirs: State) -> State:
@@ -106,7 +159,9 @@ def pair_added_columns(base: State, ours: State, theirs: State) -> State:
         ids[column.id] = twin.id if is_pair else column.id
     columns = tuple(replace(it, id=ids[it.id], source=ids.get(it.source)) for it in ours.columns)
     rows = tuple({ids[column]: value for column, value in row.items()} for row in ours.rows)
-    paired = replace(ours, columns=columns, rows=rows)
+    constraints = frozenset(replace(it, column=ids[it.column]) for it in ours.constraints)
+    paired = replace(ours, columns=columns, rows=rows, constraints=constraints)
+    paired = replace(paired, ttl=ids.get(ours.ttl))
     if shape(paired) != shape(theirs):
         raise Conflict("both sides changed the columns")
     return paired
@@ -116,14 +171,20 @@ def merge_annotations(column: Column, *states: State) -> Column:
     versions = [by_id(state, column) for state in states]
     default = three_way("a default", *(it and it.default for it in versions))
     comment = three_way("a comment", *(it and it.comment for it in versions))
-    return replace(column, default=default, comment=comment)
+    base, ours, theirs = versions
+    length = three_way("a length", *(it and it.length for it in versions))
+    if ours and theirs and not base and ours.length != theirs.length:
+        raise Conflict("both sides added a column, with different lengths")
+    if theirs and theirs.length and length and length < theirs.length:
+        raise Conflict("the branch shortened a column")
+    return replace(column, default=default, comment=comment, length=length)
 
 
-def check_unused(column: Column, base: State, side: State, has_key: bool) -> None:
+def check_unused(column: Column, base: State, side: State) -> None:
     """Checks that a side loses no change with a column that the other one dropped."""
-    if has_key:
-        before = {(row[KEY], row.get(column.id)) for row in base.rows}
-        written = [row for row in side.rows if (row[KEY], row.get(column.id)) not in before]
+    if base.has_key:
+        before = {(row[base.key], row.get(column.id)) for row in base.rows}
+        written = [row for row in side.rows if (row[base.key], row.get(column.id)) not in before]
     else:
         written = subtract(side.rows, base.rows, base.columns)
     if by_id(side, column) != column or any(column.id in row for row in written):
@@ -143,8 +204,8 @@ def missing_defaults(side: State, columns: tuple[Column, ...]) -> Row:
 
 def merge_keyed(base: State, ours: State, theirs: State, columns: tuple[Column, ...]) -> list[Row]:
     merged = []
-    for key in KEYS:
-        rows = [[row for row in side.rows if row[KEY] == key] for side in (base, ours, theirs)]
+    for key in sorted({row[base.key] for side in (base, ours, theirs) for row in side.rows}):
+        rows = [[row for row in side.rows if row[base.key] == key] for side in (base, ours, theirs)]
         bags = [bag(it, columns) for it in rows]
         is_theirs = three_way(f"the key {key}", *bags) == bags[2]
         side, taken, other = (theirs, rows[2], rows[1]) if is_theirs else (ours, rows[1], rows[2])

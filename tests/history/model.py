@@ -6,14 +6,15 @@ Tables, columns, views and users have IDs that are never reused, and refer to ea
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
+from datetime import date
 
 MAIN = "main"
-# The ID of a table's first column, which is its key if it has one.
-KEY = 0
+# The ID of a table's first column. Steps select rows by it, and it is usually the key.
+FIRST = 0
 # What a generated number adds to its source. No step writes one so large.
 OFFSET = 1_000_000
 
-# Values by column ID, without NULLs. A row is never changed in place.
+# Values by column ID, without NULLs. A date is its ISO text. A row is never changed in place.
 Row = dict[int, int | str]
 
 
@@ -26,6 +27,8 @@ class Column:
     comment: str | None = None
     # For a generated column, the ID of the column that it is computed from.
     source: int | None = None
+    length: int | None = None
+    is_required: bool = False
 
     @property
     def is_generated(self) -> bool:
@@ -36,6 +39,30 @@ class Column:
         if value is None:
             return None
         return value.upper() if isinstance(value, str) else value + OFFSET
+
+
+@dataclass(frozen=True)
+class Constraint:
+    # The end of its name. A clone gives it another prefix.
+    name: str
+    column: int
+    # Otherwise it is a `CHECK`, which refuses the numbers that `UPDATE` steps write.
+    is_unique: bool
+
+    def holds(self, rows: Iterable[Row]) -> bool:
+        found = [row[self.column] for row in rows if self.column in row]
+        if self.is_unique:
+            return len(set(found)) == len(found)
+        return all(it % 100 != 99 for it in found)
+
+
+def is_converted(old: Column, new: Column) -> bool:
+    """Returns whether the new type is neither the old one nor a wider one."""
+    return old.type != new.type and (old.type, new.type) != ("INT", "BIGINT")
+
+
+def plain(values: Iterable) -> tuple:
+    return tuple(it.isoformat() if isinstance(it, date) else it for it in values)
 
 
 def bag(rows: Iterable[Row], columns: Iterable[Column]) -> Counter:
@@ -55,10 +82,59 @@ class State:
     rows: tuple[Row, ...] = ()
     comment: str | None = None
     is_dropped: bool = False
+    # The ID of the key's column.
+    key: int | None = None
+    is_enforced: bool = False
+    constraints: frozenset[Constraint] = frozenset()
+    # The ID of the column that has a TTL.
+    ttl: int | None = None
 
     @property
-    def key(self) -> Column:
+    def first(self) -> Column:
         return self.columns[0]
+
+    @property
+    def has_key(self) -> bool:
+        return self.key is not None
+
+    @property
+    def limits(self) -> tuple:
+        """The parts of the definition that decide which rows it can have."""
+        columns = {(it.id, it.length, it.is_required) for it in self.columns}
+        columns = {it for it in columns if any(it[1:])}
+        return self.key, self.is_enforced, self.constraints, self.ttl, columns
+
+    @property
+    def is_valid(self) -> bool:
+        """Whether the rows satisfy the definition."""
+        key = self.by_id(self.key)
+        if self.has_key and (key is None or key.is_generated or not key.is_required):
+            return False
+        if self.is_enforced and not Constraint("", self.key, True).holds(self.rows):
+            return False
+        for column in self.columns:
+            values = [row.get(column.id) for row in self.rows]
+            if column.is_required and None in values:
+                return False
+            if column.length and any(len(it or "") > column.length for it in values):
+                return False
+        return all(it.holds(self.rows) for it in self.constraints)
+
+    def can_read(self, earlier: "State") -> bool:
+        """Returns whether all rows that the earlier columns and key admit also fit these."""
+        for column in self.columns:
+            old = earlier.by_id(column.id)
+            if column.is_required and not (old and old.is_required):
+                return False
+            if old and is_converted(old, column):
+                return False
+        return self.key == earlier.key
+
+    def is_checked(self, column: Column) -> bool:
+        return any(it.column == column.id and not it.is_unique for it in self.constraints)
+
+    def by_id(self, column_id: int | None) -> Column | None:
+        return next((it for it in self.columns if it.id == column_id), None)
 
     @property
     def is_annotated(self) -> bool:
@@ -86,21 +162,28 @@ class State:
         return replace(self, rows=tuple(project(row, self.columns) for row in rows))
 
     def with_columns(self, columns: Iterable[Column]) -> "State":
-        return replace(self, columns=tuple(columns)).with_rows(self.rows)
+        """A dropped column takes its constraints and its TTL along."""
+        state = replace(self, columns=tuple(columns))
+        constraints = frozenset(it for it in self.constraints if state.by_id(it.column))
+        ttl = self.ttl if state.by_id(self.ttl) else None
+        return replace(state, constraints=constraints, ttl=ttl).with_rows(self.rows)
 
     def with_column(self, column: Column) -> "State":
         return self.with_columns(column if it.id == column.id else it for it in self.columns)
 
-    def without(self, keys: Iterable[int]) -> "State":
-        return replace(self, rows=tuple(row for row in self.rows if row[KEY] not in keys))
+    def with_key(self, column: Column | None, is_enforced: bool = False) -> "State":
+        """The column of a key stays `NOT NULL` when the key is dropped."""
+        state = self.with_column(replace(column, is_required=True)) if column else self
+        return replace(state, key=column and column.id, is_enforced=bool(column) and is_enforced)
+
+    def without(self, values: Iterable, column_id: int = FIRST) -> "State":
+        return replace(self, rows=tuple(it for it in self.rows if it.get(column_id) not in values))
 
 
 @dataclass(eq=False)
 class Table:
     id: int
     branch: str
-    # None, "plain" or "enforced".
-    key: str | None
     now: State
     # The ID of the ancestor that it has in common with its clones.
     family: int
@@ -138,6 +221,11 @@ class Table:
 
     def at(self, index: int) -> State | None:
         return next((state for since, state in reversed(self.history) if since <= index), None)
+
+    def states(self, since: int = 0) -> list[State]:
+        """Returns the state at an index, and all later ones."""
+        later = [state for index, state in self.history if since < index]
+        return [it for it in (self.at(since), *later) if it]
 
     def write(self, state: State) -> None:
         self.now, self.writes = state, self.writes + 1
@@ -182,6 +270,10 @@ class View:
     # The index after which a view over `changes` begins.
     after: int
 
+    def allows_widening(self, column: Column) -> bool:
+        """A simple view computes only with the first column, in its filter."""
+        return self.kind == "simple" and column.id != FIRST
+
 
 @dataclass(eq=False)
 class Consumer:
@@ -204,6 +296,9 @@ class Branch:
     schemas_at_start: frozenset[str] = frozenset()
     # Each schema that it has or had, and whether that exists. For any other name, main decides.
     schemas: dict[str, bool] = field(default_factory=dict)
+    # The schemas that it has created since its start, and those that main has.
+    created: set[str] = field(default_factory=set)
+    created_on_main: set[str] = field(default_factory=set)
 
 
 @dataclass(frozen=True)
@@ -217,13 +312,15 @@ class Point:
 @dataclass(frozen=True)
 class Erasure:
     id: int
-    keys: frozenset[int]
+    # The ID of the key's column, and its values.
+    column: int
+    keys: frozenset
     tables: frozenset[int]
 
 
 class Model:
     def __init__(self):
-        self.last_id = KEY
+        self.last_id = FIRST
         self.dialect = "alluvium"
         # Also those that were dropped or purged.
         self.tables: list[Table] = []
@@ -280,7 +377,7 @@ class Model:
         return [it for it in self.views.values() if it.table in (table, table.origin)]
 
     def breaks_view(self, table: Table, before: State, after: State, is_merge=False) -> bool:
-        """Returns whether a change takes a column from a view. A simple one allows widening."""
+        """Returns whether a change takes a column from a view, or gives it another type."""
         old, new = ({it.id: it for it in state.columns} for state in (before, after))
         for view in self.views_of(table):
             # A branch can lack a column of a later view. Its query must not read another instead.
@@ -294,7 +391,12 @@ class Model:
                 follows = not (self.is_on_a_branch(table) or view.kind == "changes" or is_merge)
                 if not kept or (kept.name != used.name and not follows):
                     return True
-                if view.kind != "simple" and kept.type != used.type:
+                if kept.type != used.type and not view.allows_widening(used):
+                    return True
+                # These changes rewrite the column.
+                is_shorter = kept.length and not (used.length and used.length <= kept.length)
+                is_checked = kept.type != used.type and before.is_checked(used)
+                if is_converted(used, kept) or ((is_shorter or is_checked) and not is_merge):
                     return True
         return False
 
@@ -307,13 +409,18 @@ class Model:
         known = self.branches[MAIN].schemas | self.branches[branch].schemas
         return {name for name, exists in known.items() if exists}
 
-    def create(self, branch: str, key: str | None, state: State) -> Table:
+    def note_new_schema(self, branch: str, name: str) -> None:
+        self.branches[branch].created.add(name)
+        for other in self.branches.values() if branch == MAIN else []:
+            other.created_on_main.add(name)
+
+    def create(self, branch: str, state: State) -> Table:
         table_id = self.new_id()
-        self.tables.append(Table(table_id, branch, key, state, family=table_id))
+        self.tables.append(Table(table_id, branch, state, family=table_id))
         return self.tables[-1]
 
     def clone(self, source: Table, branch: str, state: State) -> Table:
-        clone = self.create(branch, source.key, state)
+        clone = self.create(branch, state)
         clone.family, clone.has_retention = source.family, source.has_retention
         return clone
 

@@ -23,7 +23,7 @@ def compact(trial: Trial, s: Step):
     trial.lake.post("/query/compact", {"dataset": trial.table(s).name}, s.branch)
 
 
-@step(1)
+@step(1, "limits")
 def switch_dialect(trial: Trial, _s: Step):
     trial.model.dialect = "postgresql" if trial.model.dialect == "alluvium" else "alluvium"
     trial.execute(MAIN, f"ALTER SYSTEM SET dialect = '{trial.model.dialect}'")

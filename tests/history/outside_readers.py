@@ -8,15 +8,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from lake import Mismatch, Node, poll
-from model import MAIN, Table, bag
-from steps import KEY_COLUMNS, Step, need, step
+from model import MAIN, Table, bag, plain
+from steps import FIRST_COLUMNS, Step, need, step
 from trial import Trial
 
 
 def is_current(reader: str, table: Table, index: int, content) -> bool:
     """Returns whether a version, as an Arrow table, has caught up. It must if its index has."""
     state = table.now
-    rows = Counter(tuple(row.values()) for row in content.to_pylist())
+    rows = Counter(plain(row.values()) for row in content.to_pylist())
     if (content.column_names, rows) == (
         [it.name for it in state.columns],
         bag(state.rows, state.columns),
@@ -114,9 +114,10 @@ def stored_cells(node: Node) -> Iterator[tuple[Path, set[tuple]]]:
     import pyarrow.parquet
 
     def cells(content) -> set[tuple]:
-        key = next((it for it in content.column_names if it in KEY_COLUMNS), None)
+        key = next((it for it in content.column_names if it in FIRST_COLUMNS), None)
         rows = content.to_pylist() if key else []
-        return {(row[key], row[name]) for row in rows for name in row if not name.startswith("_")}
+        names = [it for it in content.column_names if not it.startswith("_")]
+        return {plain([row[key], row[name]]) for row in rows for name in names}
 
     for path in node.bucket.glob("data/**/*.parquet"):
         try:

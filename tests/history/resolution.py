@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from model import MAIN, Model, State, Table, User, View
+from model import MAIN, Model, State, Table, User, View, is_converted
 
 
 @dataclass(frozen=True)
@@ -66,12 +66,14 @@ def read_view(model: Model, branch: str, view: View, past: Past | None) -> Found
         start = feed_after(found.table, view.after)
         if start is None or (past and past.index < view.after and past.form != "timestamp"):
             return None
+        is_optional |= is_rewritten(found.table, view.after, found.state)
         is_optional |= start.is_optional or bool(past and past.form == "timestamp")
-    # It need not be readable where a column did not exist yet, or had another name.
-    used = {it.id for it in view.columns}
-    for column in (it for it in view.table.now.columns if it.id in used):
-        namesake = found.state.column(column.name)
-        is_optional |= namesake is None or namesake.id != column.id
+    for column in (view.table.now.by_id(it.id) for it in view.columns):
+        then = found.state.by_id(column.id)
+        if then is None or (is_converted(then, column) and is_converted(column, then)):
+            return None
+        # It need not be readable where a column had another name or another integer type.
+        is_optional |= (then.name, then.type) != (column.name, column.type)
     return Found(found.table, found.state, is_optional)
 
 
@@ -94,6 +96,19 @@ def read_feed(model: Model, branch: str, name: str, index: int) -> Found | None:
     if table.created <= index and model.named_at(branch, name, index) not in (None, table):
         return None
     return feed_after(table, index)
+
+
+def is_rewritten(table: Table, since: int, last: State) -> bool:
+    """Returns whether a state since an index has a key, type or NULL that `last` cannot have."""
+    return not all(last.can_read(it) for it in table.states(since))
+
+
+def read_changes(model: Model, branch: str, name: str, index: int) -> Found | None:
+    """Unlike a stream, `changes()` has one set of columns, which the earlier rows must fit."""
+    found = read_feed(model, branch, name, index)
+    if found and is_rewritten(found.table, index, found.table.now):
+        return Found(found.table, found.state, is_optional=True)
+    return found
 
 
 def if_permitted(

@@ -6,11 +6,12 @@ A statement is a function from a table's state to its SQL and the state after it
 import json
 from collections.abc import Iterable
 from dataclasses import replace
+from datetime import date, timedelta
 from functools import wraps
 from random import Random
 
-from model import KEY, Column, Row, State, Table
-from steps import COLUMNS, KEY_COLUMNS, KEYS, Inapplicable, Step, need, step
+from model import FIRST, Column, Row, State, Table
+from steps import COLUMNS, FIRST_COLUMNS, KEYS, Inapplicable, Step, need, step
 from trial import Trial
 
 STATEMENTS = []
@@ -35,9 +36,9 @@ def statement(weight: float, *topics: str):
 
 
 def is_allowed(trial: Trial, table: Table, before: State, after: State) -> bool:
-    if table.key == "enforced" and len({row[KEY] for row in after.rows}) < len(after.rows):
+    if breaks_generated(before, after) or trial.model.breaks_view(table, before, after):
         return False
-    return not (breaks_generated(before, after) or trial.model.breaks_view(table, before, after))
+    return after.is_valid
 
 
 def breaks_generated(before: State, after: State) -> bool:
@@ -61,14 +62,18 @@ def assigned(column: Column, text: str) -> str:
 def value_of(column: Column, number: int) -> int | str | None:
     if number % 7 == 0:
         return None
-    return f"v{number}" if column.type == "TEXT" else number
+    if column.type == "DATE":
+        # A TTL deletes the odd ones.
+        return (date(1971 if number % 2 else 2200, 1, 1) + timedelta(number % 15_000)).isoformat()
+    # One text in five is too long for the shorter length.
+    return f"v{number:0{12 if number % 5 == 0 else 1}}" if column.type == "TEXT" else number
 
 
 def new_rows(state: State, s: Step, keys: Iterable[int]) -> list[Row]:
     """Each value tells the step that wrote it."""
     return [
         {it.id: value_of(it, s.number * 100 + row * 10 + n) for n, it in enumerate(state.columns)}
-        | {KEY: key}
+        | {FIRST: key}
         for row, key in enumerate(keys)
     ]
 
@@ -79,15 +84,15 @@ def values(state: State, rows: list[Row]) -> str:
 
 
 def default_row(state: State, key: int) -> Row:
-    return {it.id: it.default for it in state.columns} | {KEY: key}
+    return {it.id: it.default for it in state.columns} | {FIRST: key}
 
 
 def condition(state: State, s: Step) -> tuple[str, list[int]]:
     """Returns a scan or a key lookup, and the keys that it matches."""
     if s.flag:
         remainder = s.keys[0] % 3
-        return f"{state.key.name} % 3 = {remainder}", [it for it in KEYS if it % 3 == remainder]
-    return f"{state.key.name} IN ({', '.join(map(str, s.keys))})", s.keys
+        return f"{state.first.name} % 3 = {remainder}", [it for it in KEYS if it % 3 == remainder]
+    return f"{state.first.name} IN ({', '.join(map(str, s.keys))})", s.keys
 
 
 @statement(8)
@@ -99,17 +104,17 @@ def insert(_trial: Trial, _table: Table, state: State, s: Step):
 
 @statement(1, "columns")
 def insert_defaults(_trial: Trial, _table: Table, state: State, s: Step):
-    text = f"INSERT INTO {state.name} ({state.key.name}) VALUES ({s.keys[0]})"
+    text = f"INSERT INTO {state.name} ({state.first.name}) VALUES ({s.keys[0]})"
     return text, state.with_rows([*state.rows, default_row(state, s.keys[0])])
 
 
 @statement(3)
-def upsert(_trial: Trial, table: Table, state: State, s: Step):
-    others = need(table.key and [it for it in state.columns[1:] if not it.is_generated])
+def upsert(_trial: Trial, _table: Table, state: State, s: Step):
+    others = need(state.key == FIRST and [it for it in state.columns[1:] if not it.is_generated])
     rows = new_rows(state, s, sorted(set(s.keys)))
     updates = ", ".join(f"{it.name} = EXCLUDED.{it.name}" for it in others)
     text = f"INSERT INTO {state.name} VALUES {values(state, rows)}"
-    text += f" ON CONFLICT ({state.key.name}) DO UPDATE SET {updates}"
+    text += f" ON CONFLICT ({state.first.name}) DO UPDATE SET {updates}"
     return text, state.with_rows([*state.without(s.keys).rows, *rows])
 
 
@@ -117,7 +122,7 @@ def upsert(_trial: Trial, table: Table, state: State, s: Step):
 def update(_trial: Trial, _table: Table, state: State, s: Step):
     (where, keys), column = condition(state, s), s.choose(state.columns[1:])
     value = value_of(column, s.number * 100 + 99)
-    rows = (row | {column.id: value} if row[KEY] in keys else row for row in state.rows)
+    rows = (row | {column.id: value} if row[FIRST] in keys else row for row in state.rows)
     text = f"UPDATE {state.name} SET {column.name} = {assigned(column, literal(value))}"
     return f"{text} WHERE {where}", state.with_rows(rows)
 
@@ -136,8 +141,8 @@ def delete_in_with(trial: Trial, table: Table, state: State, s: Step):
 
 @statement(1)
 def merge_into(_trial: Trial, _table: Table, state: State, s: Step):
-    keys, key = sorted(set(s.keys)), state.key.name
-    absent = [it for it in keys if all(row[KEY] != it for row in state.rows)]
+    keys, key = sorted(set(s.keys)), state.first.name
+    absent = [it for it in keys if all(row[FIRST] != it for row in state.rows)]
     text = f"MERGE INTO {state.name} AS t USING (VALUES {', '.join(f'({it})' for it in keys)})"
     text += f" AS n (k) ON t.{key} = n.k WHEN MATCHED THEN DELETE"
     text += f" WHEN NOT MATCHED THEN INSERT ({key}) VALUES (n.k)"
@@ -165,7 +170,7 @@ def add_column(trial: Trial, _table: Table, state: State, s: Step):
 @statement(1.5, "columns")
 def add_generated(trial: Trial, _table: Table, state: State, s: Step):
     name = s.choose([it for it in COLUMNS if not state.column(it)])
-    source = s.choose([it for it in state.columns if not it.is_generated])
+    source = s.choose([it for it in state.columns if not it.is_generated and it.type != "DATE"])
     column = Column(trial.model.new_id(), name, source.type, source=source.id)
     text = f"ALTER TABLE {state.name} ADD COLUMN {state.definition(column)}"
     return text, state.with_columns([*state.columns, column])
@@ -175,7 +180,7 @@ def add_generated(trial: Trial, _table: Table, state: State, s: Step):
 def assign_generated(trial: Trial, s: Step):
     state = trial.table(s).now
     column = s.choose(state.generated)
-    names, value = f"{state.key.name}, {column.name}", literal(value_of(column, 1))
+    names, value = f"{state.first.name}, {column.name}", literal(value_of(column, 1))
     inserts = f"INSERT INTO {state.name} ({names}) VALUES ({s.keys[0]}, {value})"
     updates = f"UPDATE {state.name} SET {column.name} = {value}"
     trial.execute(s.branch, inserts if s.flag else updates, allowed=False)
@@ -190,9 +195,9 @@ def drop_column(_trial: Trial, _table: Table, state: State, s: Step):
 
 @statement(1, "columns", "views")
 def rename_column(_trial: Trial, _table: Table, state: State, s: Step):
-    is_key = s.one_in(5, "key")
-    column = state.key if is_key else need(state.column(s.column))
-    name = s.choose([it for it in (KEY_COLUMNS if is_key else COLUMNS) if not state.column(it)])
+    is_first = s.one_in(5, "key")
+    column = state.first if is_first else need(state.column(s.column))
+    name = s.choose([it for it in (FIRST_COLUMNS if is_first else COLUMNS) if not state.column(it)])
     text = f"ALTER TABLE {state.name} RENAME COLUMN {column.name} TO {name}"
     return text, state.with_column(replace(column, name=name))
 
@@ -208,6 +213,7 @@ def widen_column(_trial: Trial, _table: Table, state: State, s: Step):
 def set_default(_trial: Trial, _table: Table, state: State, s: Step):
     column = need(state.column(s.column))
     default = None if column.default and s.flag else value_of(column, s.number * 7 + 1)
+    need(column.type != "DATE" and not (column.length and len(default or "") > column.length))
     action = "DROP DEFAULT" if default is None else f"SET DEFAULT {literal(default)}"
     text = f"ALTER TABLE {state.name} ALTER COLUMN {column.name} {action}"
     return text, state.with_column(replace(column, default=default))
@@ -248,7 +254,7 @@ def transaction(trial: Trial, s: Step):
 @step(1)
 def load(trial: Trial, s: Step):
     table = trial.table(s)
-    mode = s.choose(["append", "replace", "upsert"] if table.key else ["append", "replace"])
+    mode = s.choose(["append", "replace"] + ["upsert"] * (table.now.key == FIRST))
     rows = new_rows(table.now, s, sorted(set(s.keys)) if mode == "upsert" else s.keys)
     kept = {"append": table.now.rows, "replace": [], "upsert": table.now.without(s.keys).rows}
     state, path = table.now.with_rows([*kept[mode], *rows]), trial.directory / "rows.jsonl"

@@ -10,7 +10,7 @@ from random import Random
 
 # `s.a` is what a search path could mistake for `a`.
 TABLES = ["a", "b", "c", "s.a"]
-KEY_COLUMNS = ["k", "id"]
+FIRST_COLUMNS = ["k", "id"]
 COLUMNS = ["p", "q", "r"]
 KEYS = range(1, 7)
 BRANCHES = ["x", "y"]
@@ -18,10 +18,12 @@ SCHEMAS = ["z1", "z2"]
 TAGS = ["g1", "g2"]
 VIEWS = ["v1", "v2"]
 USERS = ["ann", "bob"]
+TTL = "TTL INTERVAL '2 seconds'"
 FORMS = ["index", "tag", "timestamp", "request"]
 
 # Each seed favors two topics, so that the steps of a feature meet often enough in a short run.
 TOPICS = ["names", "branches", "users", "feed", "erasure", "views", "columns", "files", "history"]
+TOPICS += ["keys", "limits"]
 
 
 @dataclass(frozen=True)

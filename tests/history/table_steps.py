@@ -2,10 +2,10 @@
 
 from dataclasses import replace
 
-from model import KEY, MAIN, Column, State, Table, View
-from resolution import Found, allowed, read_feed, read_table, state_of
+from model import FIRST, MAIN, Column, State, Table, View, is_converted
+from resolution import Found, allowed, read_changes, read_table, state_of
 from row_steps import new_rows, values
-from steps import KEY_COLUMNS, Step, need, step
+from steps import FIRST_COLUMNS, TTL, Step, need, step
 from trial import Trial
 
 KEY_CLAUSES = {
@@ -17,22 +17,29 @@ KEY_CLAUSES = {
 def build(trial: Trial, s: Step, name: str) -> Table:
     """Creates a table with some rows."""
     key = s.choose([None, "plain", "plain", "enforced"])
-    key_name, new_id = KEY_COLUMNS[s.one_in(4, "key name")], trial.model.new_id
-    columns = Column(KEY, key_name, "INT"), Column(new_id(), "p", "INT")
-    state = State(name, (*columns, Column(new_id(), "q", "TEXT")))
+    key_name, new_id = FIRST_COLUMNS[s.one_in(4, "key name")], trial.model.new_id
+    columns = Column(FIRST, key_name, "INT"), Column(new_id(), "p", "INT")
+    length = 200 if trial.model.dialect == "postgresql" else None
+    state = State(name, (*columns, Column(new_id(), "q", "TEXT", length=length)))
+    state = state.with_key(state.first if key else None, key == "enforced")
     if s.one_in(4, "generated"):
         source = s.choose(state.columns)
         column = Column(new_id(), "r", source.type, source=source.id)
         state = state.with_columns([*state.columns, column])
-    generated = "".join(f", {state.definition(it)}" for it in state.generated)
+    elif s.one_in(5, "ttl"):
+        column = Column(new_id(), "r", "DATE")
+        state = replace(state.with_columns([*state.columns, column]), ttl=column.id)
+    last = "".join(f", {state.definition(it)}" for it in state.generated)
+    last += ", r DATE" * bool(state.ttl)
     has_lance = s.branch == MAIN and s.one_in(6, "lance")
     key_clause = KEY_CLAUSES[trial.model.dialect].get(key, "").format(key_name)
-    text = f"CREATE TABLE {name} ({key_name} INT, p INT, q VARCHAR(200){generated}{key_clause})"
+    text = f"CREATE TABLE {name} ({key_name} INT, p INT, q VARCHAR(200){last}{key_clause})"
     text += f" CLUSTER BY (p, {key_name})" * s.one_in(2, "clustered")
+    text += f" {TTL} ON r" * bool(state.ttl)
     trial.execute(s.branch, text + trial.lake.with_clause(*["lance = 'on'"] * has_lance))
     rows = new_rows(state, s, sorted({1, *s.keys}))
     trial.execute(s.branch, f"INSERT INTO {name} VALUES {values(state, rows)}")
-    table = trial.model.create(s.branch, key, state.with_rows(rows))
+    table = trial.model.create(s.branch, state.with_rows(rows))
     table.has_lance = has_lance
     return table
 
@@ -61,7 +68,7 @@ def source_of(trial: Trial, s: Step) -> tuple[str, Found | None]:
 
 
 def without_annotations(state: State, name: str) -> State:
-    columns = tuple(replace(it, default=None, comment=None, source=None) for it in state.columns)
+    columns = tuple(Column(it.id, it.name, it.type, length=it.length) for it in state.columns)
     return State(name, columns, state.rows)
 
 
@@ -70,20 +77,14 @@ def create_as(trial: Trial, s: Step):
     source, found = source_of(trial, s)
     text = f"CREATE TABLE {s.other}{trial.lake.with_clause()} AS SELECT * FROM {source}"
     if trial.execute(s.branch, text, allowed(found)):
-        trial.model.create(s.branch, None, without_annotations(found.state, s.other))
+        trial.model.create(s.branch, without_annotations(found.state, s.other))
 
 
 @step(2, "history", "erasure")
 def clone(trial: Trial, s: Step):
     source, found = source_of(trial, s)
     if trial.execute(s.branch, f"CREATE TABLE {s.other} CLONE {source}", allowed(found)):
-        now = found.table.now
-        state = replace(found.state, name=s.other, is_dropped=False, comment=now.comment)
-        # Defaults, comments and generation expressions have no history.
-        for column in state.columns:
-            bare = replace(column, default=None, comment=None, source=None)
-            own = next((it for it in now.columns if it.id == column.id), bare)
-            state = state.with_column(replace(own, name=column.name, type=column.type))
+        state = replace(found.state, name=s.other, is_dropped=False, ttl=None)
         trial.model.clone(found.table, s.branch, state)
 
 
@@ -152,6 +153,11 @@ def undrop(trial: Trial, s: Step):
 def restore_table(trial: Trial, s: Step):
     table, past = trial.table(s), trial.past(s)
     found = state_of(table, past)
+    for old in found.state.columns if found else []:
+        if (new := table.now.by_id(old.id)) and is_converted(old, new):
+            found = None
+    if found and not table.now.with_rows(found.state.rows).is_valid:
+        found = None
     if trial.execute(s.branch, f"RESTORE TABLE {table.name} TO {past.text}", allowed(found)):
         table.write(table.now.with_rows(found.state.rows))
 
@@ -177,13 +183,13 @@ def create_view(trial: Trial, s: Step):
     model, kind = trial.model, s.choose(["simple", "query", "changes"])
     need(s.view not in model.views)
     table, after = need(model.live(MAIN).get(s.table)), trial.point(s).index
-    columns = (table.now.key, need(table.now.column(s.column)))
+    columns = (table.now.first, need(table.now.column(s.column)))
     if kind == "changes":
-        need(allowed(read_feed(model, MAIN, table.name, after)))
+        need(allowed(read_changes(model, MAIN, table.name, after)))
     owner = next((it for it in model.users.values() if it.role == "writer"), None)
     names = ", ".join(it.name for it in columns)
     query = {
-        "simple": f"SELECT {names} FROM {table.name} WHERE {table.now.key.name} % 2 = 1",
+        "simple": f"SELECT {names} FROM {table.name} WHERE {table.now.first.name} % 2 = 1",
         "query": f"SELECT DISTINCT {names} FROM {table.name}",
         "changes": f"SELECT _index, _change, {names} FROM changes('{table.name}', {after})",
     }[kind]
