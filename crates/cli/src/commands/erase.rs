@@ -166,6 +166,7 @@ fn receipt_of(it: &v1::Erasure, format: Format) -> Record {
         ("members", json!(it.members)),
         ("backups", json!(it.backups)),
         ("backups_before", json!(it.backups_before)),
+        ("unreached", json!(it.unreached)),
     ];
     if it.state != "complete" {
         record.extend([("waiting_for", json!(it.waiting_for)), ("progress", json!(it.progress))]);
@@ -192,7 +193,9 @@ async fn verify(argument: &str, backend: &Backend, settings: &Settings) -> Resul
     let (id, receipt) = read_receipt(argument)?;
     let recorded = receipt_of(&get(id, backend).await?, Format::Json);
     let is_final = |name: &str| {
-        name != "state" && receipt.as_ref().is_some_and(|it| it["state"] == "complete")
+        // A check can add to what was not reached, and prints all of it.
+        !["state", "unreached"].contains(&name)
+            && receipt.as_ref().is_some_and(|it| it["state"] == "complete")
     };
     let differs = |(name, value): &&(&str, Value)| {
         let stated = receipt.as_ref().and_then(|receipt| receipt.get(name));
@@ -206,9 +209,13 @@ async fn verify(argument: &str, backend: &Backend, settings: &Settings) -> Resul
     let caller = Some(caller_to(&caller(settings, Condition { expected_index: None })));
     let request = v1::ErasureRequest { caller, id };
     let begun = backend.write(request, Calls::verify_erasure, LakeClient::verify_erasure).await?;
-    let v1::Erasure { checked_by, problems, .. } = completed(begun, backend).await?;
-    let record =
-        vec![("id", json!(id)), ("checked_by", json!(checked_by)), ("problems", json!(problems))];
+    let v1::Erasure { checked_by, problems, unreached, .. } = completed(begun, backend).await?;
+    let record = vec![
+        ("id", json!(id)),
+        ("checked_by", json!(checked_by)),
+        ("problems", json!(problems)),
+        ("unreached", json!(unreached)),
+    ];
     print_record(settings.output, &record)?;
     match problems.len() as u64 {
         0 => Ok(()),

@@ -95,6 +95,7 @@ fn message(it: Erasure) -> v1::Erasure {
         members: it.members,
         backups: it.backups,
         backups_before: it.backups_before.map(|index| index.0),
+        unreached: it.unreached,
         checked_by: it.checked_by,
         problems: it.problems,
     }

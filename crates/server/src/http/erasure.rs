@@ -46,6 +46,8 @@ pub(crate) struct Erasure {
     /// The locations whose backups from before the index `backups_before` may have the rows.
     backups: Vec<String>,
     backups_before: Option<u64>,
+    /// The other places that may still have the rows, because the erasure could not reach them.
+    unreached: Vec<String>,
     /// The members that have done the last check.
     checked_by: Vec<u64>,
     /// What they have found.
@@ -98,6 +100,7 @@ fn respond(call: &Call, status: StatusCode, it: v1::Erasure) -> Response {
         members: it.members,
         backups: it.backups,
         backups_before: it.backups_before,
+        unreached: it.unreached,
         checked_by: it.checked_by,
         problems: it.problems,
     };

@@ -148,7 +148,7 @@ readable_fields! {
         keys_hash: String, state: &'static str, waiting_for: Vec<u64>, progress: Option<String>,
         completed_at_ms: Option<u64>, files: Vec<ReplacedFile>, members: Vec<u64>,
         backups: Vec<String>, backups_before: Option<LogIndex>, checked_by: Vec<u64>,
-        problems: Vec<String>,
+        problems: Vec<String>, unreached: Vec<String>,
     }
     ReplacedFile { object: String, blake3: String, rows: u64 }
 }
