@@ -1,12 +1,13 @@
 //! Cursors: `DECLARE`, `FETCH`, `MOVE` and `CLOSE`.
 //!
 //! A cursor reads its query as rows are fetched. One `WITH HOLD` is materialized by its `DECLARE`,
-//! so it needs no snapshot, query slot or timeout afterwards.
+//! so it needs no snapshot, query slot or timeout afterwards. An erasure in one of its tables
+//! deletes those rows.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use alluvium_engine::{CursorInfo, Error, Statement};
+use alluvium_engine::{CursorInfo, Error, Hold, QueryStream, Statement};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -14,7 +15,7 @@ use pgwire::api::portal::Format;
 
 use crate::extended::{NAMES_MAX, Portal, no_portal};
 use crate::failure::{Failure, Stop, state};
-use crate::rows::{Batches, Rows, cancelled, fields};
+use crate::rows::{Batches, Rows, cancelled, check_hold, fields};
 use crate::session::{Block, Session};
 use crate::statement::{Outcome, done, no_transaction};
 
@@ -28,6 +29,7 @@ pub(crate) struct Cursors(BTreeMap<String, Cursor>);
 /// A cursor that `DECLARE` has opened.
 pub(crate) struct Cursor {
     info: CursorInfo,
+    hold: Hold,
     pub(crate) schema: SchemaRef,
     /// The number of savepoints when it was declared, or `None` once that has committed.
     savepoints: Option<usize>,
@@ -67,6 +69,7 @@ impl Cursor {
 
     /// Returns the next `count` rows, which are read as they are sent.
     fn take(&self, name: &str, count: u64) -> Result<Batches, Failure> {
+        check_hold(&self.hold, name)?;
         if count == 0 {
             return Ok(stream::empty().boxed());
         }
@@ -151,6 +154,11 @@ pub(crate) fn duplicate_cursor(name: &str) -> Failure {
 }
 
 impl Session {
+    /// Returns the claim on the result of a query. System tables quote values of any table.
+    pub(crate) fn hold(&self, sql: &Statement, result: &QueryStream) -> Hold {
+        self.node.hold((!sql.mentions("system")).then_some(result))
+    }
+
     /// Runs a `DECLARE`, of which `query` is a part.
     pub(crate) async fn declare(
         &mut self,
@@ -170,19 +178,19 @@ impl Session {
         self.check_room(sql.text().len())?;
         let (statement, created_ms) = (sql.text().to_owned(), self.node.wall_ms());
         let (result, mut cancellation) = self.start_query(&sql.with_text(query)).await?;
-        let schema = result.schema();
+        let (schema, hold) = (result.schema(), self.hold(sql, &result));
         // Rejects a column that has no PostgreSQL type.
         fields(&schema, &Format::UnifiedText)?;
         let batches = match is_holdable {
             true => tokio::select! {
-                batches = self.node.materialize(result) => batches?,
+                batches = self.node.materialize(result) => hold.guard(batches?),
                 () = cancellation.wait() => return Err(cancelled().into()),
             },
             false => result.boxed(),
         };
         let source = Arc::new(Mutex::new(Some(Source { rest: None, batches: batches.fuse() })));
         let info = CursorInfo { statement, is_holdable, is_binary, created_ms };
-        self.cursors.0.insert(name.to_owned(), Cursor { info, schema, savepoints, source });
+        self.cursors.0.insert(name.to_owned(), Cursor { info, hold, schema, savepoints, source });
         done("DECLARE CURSOR")
     }
 
@@ -196,7 +204,9 @@ impl Session {
         let count = count.unwrap_or(u64::MAX);
         let Some(cursor) = self.cursors.get(name) else {
             let rows = self.portals.get_mut(name).and_then(Portal::rows);
-            return rows.ok_or_else(|| no_portal(name))?.part(count).await;
+            let rows = rows.ok_or_else(|| no_portal(name))?;
+            rows.check_held(name)?;
+            return rows.part(count).await;
         };
         let fields = fields(&cursor.schema, format.unwrap_or(&cursor.format()))?;
         let (columns, mode) = ((Arc::clone(&cursor.schema), fields), self.mode()?);

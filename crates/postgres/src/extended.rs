@@ -314,6 +314,8 @@ impl Session {
                 format!("portal {name:?} has already run to completion"),
             );
             return Err(failure.into());
+        } else if let Progress::Running { rows, .. } = &portal.progress {
+            rows.check_held(&name)?;
         }
         if let Progress::Running { rows, tag } = &mut portal.progress {
             let is_more = self.send(rows, most).await?;

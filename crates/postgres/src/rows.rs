@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use alluvium_engine::{Error, QueryError, QueryStream, Returned, text_format};
+use alluvium_engine::{Error, Hold, QueryError, QueryStream, Returned, text_format};
 use arrow::array::{Array as _, ArrayRef, RecordBatch, StringArray};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
@@ -45,6 +45,8 @@ pub(crate) struct Rows {
     cancelled: Cancelled,
     /// Decides the text of instants and floats.
     mode: SqlMode,
+    /// `None` if the rows are of no table.
+    hold: Option<Hold>,
     /// The number of rows sent so far.
     pub(crate) sent: u64,
 }
@@ -123,6 +125,7 @@ impl Rows {
             fields: Arc::new(fields),
             batches,
             unsent: VecDeque::new(),
+            hold: None,
             cancelled,
             mode: SqlMode::default(),
             sent: 0,
@@ -131,6 +134,15 @@ impl Rows {
 
     pub(crate) fn in_mode(self, mode: SqlMode) -> Self {
         Self { mode, ..self }
+    }
+
+    pub(crate) fn held(self, hold: Hold) -> Self {
+        Self { hold: Some(hold), ..self }
+    }
+
+    /// Fails if an erasure has revoked the rest of the rows, while its portal was suspended.
+    pub(crate) fn check_held(&self, portal: &str) -> Result<(), Failure> {
+        self.hold.as_ref().map_or(Ok(()), |hold| check_hold(hold, portal))
     }
 
     /// Makes the rows use the columns that were described when the statement was prepared.
@@ -165,6 +177,7 @@ impl Rows {
             fields: Arc::clone(&self.fields),
             batches: stream::empty().boxed(),
             unsent,
+            hold: None,
             cancelled: self.cancelled.clone(),
             mode: SqlMode::default(),
             sent: 0,
@@ -288,6 +301,13 @@ impl Rows {
         };
         batch.columns().iter().zip(self.schema.fields()).zip(&*self.fields).map(prepare).collect()
     }
+}
+
+/// Fails if an erasure has revoked the result of a cursor or a portal.
+pub(crate) fn check_hold(hold: &Hold, name: &str) -> Result<(), Failure> {
+    let Some(erasure) = hold.revoked_by() else { return Ok(()) };
+    let message = format!("cursor {name:?} cannot be read: it may have rows of erasure {erasure}");
+    Err(Failure::new(state::WRONG_STATE, message).with_hint("close it and run its query again"))
 }
 
 /// Writes a whole `DataRow` message, or nothing.

@@ -129,7 +129,8 @@ impl Session {
     /// Starts a query. Its rows are read as they are sent.
     pub(crate) async fn ask(&mut self, sql: &Statement, format: &Format) -> Result<Rows, Stop> {
         let (answer, cancellation) = self.start_query(sql).await?;
-        Ok(Rows::of(answer, format, cancellation)?.in_mode(self.mode()?))
+        let hold = self.hold(sql, &answer);
+        Ok(Rows::of(answer, format, cancellation)?.held(hold).in_mode(self.mode()?))
     }
 
     /// Plans a query. Returns its result, and the signal that cancels the statement.
@@ -218,7 +219,7 @@ impl Session {
             Block::None | Block::Failed(_) => Cancelled::never(),
         };
         let rows = Rows::returned(rows, format, cancellation)?.in_mode(self.mode()?);
-        Ok(Outcome::Rows { rows, tag })
+        Ok(Outcome::Rows { rows: rows.held(self.node.hold(None)), tag })
     }
 
     async fn begin_block(&mut self, modes: &Modes) -> Result<Outcome, Stop> {
