@@ -69,7 +69,7 @@ def test_quick_a_feed_does_not_begin_before_the_column_of_a_filter(node, db, cle
         inserted = f"SELECT body FROM changes('{view}', {after}) WHERE _change = 'insert'"
         assert run(clerk, inserted) == [("open",)]
     unreadable(db, "CREATE VIEW memos_log AS SELECT secret FROM changes('memos', 0)")
-    assert "cannot read view" in node.failure("changes", "memos_open", "--after", "0")
+    assert "cannot read view" in node.failure("log", "follow", "memos_open", "--from=0", "--no-wait")
 
 
 @pytest.mark.parametrize(
@@ -251,7 +251,7 @@ def test_a_profile_follows_its_tables_and_admits_no_other(serve, mock):
     create = "CREATE TABLE {} (id INT, e vector(2))".format
 
     def admitted(*tables, flags=()):
-        ended = [node.attempt("search", it, "--vector", "1,0", *flags) for it in tables]
+        ended = [node.attempt("search", it, "--vector", "[1,0]", *flags) for it in tables]
         assert all(it.returncode == 0 or "profile" in it.stderr for it in ended), ended
         return [table for table, it in zip(tables, ended, strict=True) if it.returncode == 0]
 

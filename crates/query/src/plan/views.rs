@@ -166,11 +166,13 @@ impl Planner {
                 .and_then(|plan| fix_instants(plan, &scope.mode, reading == Reading::AsWritten))
                 .map(|plan| Lowered { plan, ..lowered })
         };
-        let (planned, fits) = (plan_as(reading), |it: &Lowered| has_columns_of(it, view));
+        let planned = plan_as(reading);
+        let misfit = planned.as_ref().map_or(usize::MAX, |it| misfit_of(it, view));
         // Only its columns show which version stored a view.
         if reading == Reading::Stored
-            && !planned.as_ref().is_ok_and(fits)
-            && let Some(released) = plan_as(Reading::Released).ok().filter(fits)
+            && (0 < misfit && !view.columns.is_empty())
+            && let Ok(released) = plan_as(Reading::Released)
+            && misfit_of(&released, view) < misfit
         {
             return Ok(released);
         }
@@ -178,14 +180,16 @@ impl Planner {
     }
 }
 
-/// Returns whether a plan has as many columns as a view, and no number where that has text.
-fn has_columns_of(planned: &Lowered, view: &QueryView) -> bool {
+/// Returns how many numbers a plan has where a view has text, or the maximum for another number of
+/// columns. It need not be zero for the right plan: a type that no table can hold is listed as text.
+fn misfit_of(planned: &Lowered, view: &QueryView) -> usize {
     let fields = planned.plan.schema().fields();
-    fields.len() == view.columns.len()
-        && !fields
-            .iter()
-            .zip(&view.columns)
-            .any(|(now, stored)| now.data_type().is_numeric() && stored.data_type == DataType::Utf8)
+    if fields.len() != view.columns.len() {
+        return usize::MAX;
+    }
+    let both = fields.iter().zip(&view.columns);
+    both.filter(|(now, stored)| now.data_type().is_numeric() && stored.data_type == DataType::Utf8)
+        .count()
 }
 
 /// Returns the privileges that a view reads with, unless its owner is gone.

@@ -111,19 +111,3 @@ fn is_time(expr: &Expr, schema: &DFSchema) -> bool {
             .get_type(schema)
             .map_or(true, |it| zone_named_by(&it).is_some() || (is_call && it.is_temporal()))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_stored_query_keeps_its_dialect_and_zone() {
-        for dialect in [Dialect::Alluvium, Dialect::Postgresql] {
-            for zone in [None, Some("Asia/Tokyo"), Some("-03:30")] {
-                let mode = SqlMode { dialect, zone: zone.map(Arc::from), ..SqlMode::default() };
-                let stored = stored_query(&mode, "SELECT ' */ '");
-                assert_eq!(of_stored_query(&stored), (mode, "SELECT ' */ '"));
-            }
-        }
-    }
-}

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use alluvium_query::{Error, QueryRequest, table_reference};
 use alluvium_types::{
     Command, DatasetKey, Definition, Object, Outcome, QueryView, Rights, Step, Transaction,
+    ViewSource,
 };
 
 use crate::lake::{Lake, field, keyed_schema, rows, small};
@@ -38,6 +39,29 @@ async fn a_view_without_recorded_sources_reads_what_its_names_meant_at_its_defin
     for (name, _) in views {
         assert_eq!(lake.sql(&format!("SELECT * FROM {name}")).await, ["4"], "{name}");
     }
+}
+
+#[tokio::test]
+async fn a_released_view_over_a_using_join_with_an_alias_keeps_both_keys() {
+    let mut lake = Lake::new();
+    let mut sources = Vec::new();
+    for (name, row) in [("a", (1, Some(10), Some("x"))), ("b", (2, Some(10), Some("y")))] {
+        let table = lake.register(name, keyed_schema());
+        lake.append(table, &rows(&[row]));
+        let columns = Vec::from_iter(keyed_schema().fields.into_iter().map(|it| it.name));
+        let (written, name) = (name.to_owned(), name.parse().expect("a name"));
+        sources.push(ViewSource { written, name, used: columns.clone(), columns });
+    }
+    let mut columns = keyed_schema().fields;
+    for first in keyed_schema().fields {
+        columns.push(field(&format!("{}:1", first.name), first.data_type, true));
+    }
+    let query = "SELECT * FROM (public.a LEFT JOIN public.b USING (n)) j".to_owned();
+    let view = QueryView { query, columns, sources, owner: None };
+    let name = "both_keys".parse().expect("a name");
+    define(&mut lake, Definition::PutQueryView { name, view, replaces: false });
+    assert_eq!(lake.sql("SELECT * FROM both_keys").await, ["1|10|x|2|10|y"]);
+    assert_eq!(lake.sql("SELECT \"id:1\" FROM both_keys WHERE \"n:1\" = 10").await, ["2"]);
 }
 
 #[tokio::test]
