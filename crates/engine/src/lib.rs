@@ -147,12 +147,14 @@ pub use {
     },
     alluvium_query::{
         Control, Copy, CopyColumns, CopyFormat, CopyRows, CursorInfo, Described, IndexInfo,
-        Literal, Modes, NewView, ParameterPlaces, Setting, Spoken, SqlMode, Statement, bind,
-        discarded, is_change, is_transactional, list_of, parameters, settings_within,
+        Literal, Modes, NewView, ParameterPlaces, Setting, Spoken, SqlMode, Statement, TextStyle,
+        bind, discarded, is_change, is_transactional, list_of, parameters, settings_within,
         sql_type_name, statements,
     },
     alluvium_query::{FileBatches, FileOpener, LocalFile},
-    alluvium_rows::cast::{ArrayLiteral, Zone, cast, parse_interval, plain_decimal, with_zone},
+    alluvium_rows::cast::{
+        ArrayLiteral, DateOrder, Zone, cast, parse_interval, plain_decimal, with_zone,
+    },
     alluvium_rows::formatted::canonical_text,
     alluvium_rows::{cast::decode_hex, formatted::format_of as text_format},
     alluvium_state_machine::record::Properties,

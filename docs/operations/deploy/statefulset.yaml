@@ -74,6 +74,7 @@ spec:
             - --dialect=postgresql
             - --listen=0.0.0.0:7171
             - --postgres=0.0.0.0:5432
+            - --database=alluvium
             - --auth
             - --tls-cert=/etc/alluvium/server.crt
             - --tls-key=/etc/alluvium/server.key

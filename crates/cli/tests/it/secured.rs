@@ -75,8 +75,9 @@ fn psql_python_and_the_rust_client_know_the_server_by_its_authority() {
     let postgres = server.announced["postgres"].as_str().expect("a URL");
     let port = postgres.rsplit(':').next().expect("a port");
     let psql = |how: &str| {
-        let to =
-            format!("host=localhost port={port} dbname=lake user={user} password={secret} {how}");
+        let to = format!(
+            "host=localhost port={port} dbname=alluvium user={user} password={secret} {how}"
+        );
         Ran::of(Command::new("psql").args([&to, "-XAtc", "SELECT 1"]).output().expect("it starts"))
     };
     assert_eq!(psql(&format!("sslmode=verify-full sslrootcert={authority}")).ok(), "1\n");
