@@ -270,6 +270,12 @@ impl JobRunner {
         self.board.reports(self.cx.view(), &self.cx.raft)
     }
 
+    /// Records an outcome in the middle of a run, for a job whose parts fail independently.
+    pub(crate) fn note_outcome(&self, job: Job, outcome: Result<(), String>) {
+        self.board.ended(job, outcome, self.cx.clock.wall_ms());
+        self.board.update(job, |report| report.is_running = true);
+    }
+
     /// Records what a job is doing, for `system.jobs`.
     pub(crate) fn note_progress(&self, job: Job, progress: String) {
         self.board.update(job, |report| report.progress = Some(progress));

@@ -1,11 +1,12 @@
 //! Checks a completed erasure on this member. It has only the hashes of the keys.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_materialize::{count_keys, file_key};
+use alluvium_state_machine::catalog::{ErasedKeys, RowSelector, SchemaHistory};
 use alluvium_state_machine::record::{DatasetRecord, FileRecord};
 use alluvium_state_machine::{RowValues, catalog};
-use alluvium_types::LogIndex;
+use alluvium_types::{DatasetKey, KeyBlock, LogIndex, Schema};
 use object_store::path::Path;
 
 use super::Eraser;
@@ -17,12 +18,28 @@ use crate::holders::Holder;
 pub(super) const PROBLEMS_MAX: usize = 8;
 const PROBLEM_CHARS_MAX: usize = 400;
 
-pub(super) type Matches<'a> = &'a (dyn Fn(&[u8]) -> bool + Sync);
+pub(super) type Matches<'a> = &'a ErasedRows;
+
+/// Tells the erased rows of the covered tables by the hashes of their keys.
+pub(super) struct ErasedRows {
+    keys: ErasedKeys,
+    tables: BTreeMap<DatasetKey, SchemaHistory>,
+}
+
+impl ErasedRows {
+    /// Returns what was erased from a schema version of a table, if anything.
+    pub(super) fn select(&self, table: DatasetKey, schema: &Schema) -> Option<RowSelector<'_>> {
+        self.keys.select(self.tables.get(&table)?, schema)
+    }
+}
 
 impl Eraser {
     pub(super) async fn check(&self, open: &Open) -> Result<Vec<String>, Error> {
-        let hashes = catalog::erasure_hashes(self.cx.view(), open.id)?;
-        let matches = |key: &[u8]| hashes.contains(&open.record.hash(key));
+        let keys = ErasedKeys::hashed(self.cx.view(), open.id, &open.record)?;
+        let mut matches = ErasedRows { keys, tables: BTreeMap::new() };
+        for table in &open.tables {
+            matches.tables.insert(table.dataset, SchemaHistory::of(self.cx.view(), table)?);
+        }
         let at = self.cx.applied();
         let _lease = self.inventory.leases.take(at);
         self.inventory.await_all_files(at, false).await?;
@@ -92,10 +109,17 @@ impl Eraser {
         table: &DatasetRecord,
         matches: Matches<'_>,
     ) -> Result<Option<String>, Error> {
-        let mut after = LogIndex(0);
+        let (mut after, history) = (LogIndex(0), &matches.tables[&table.dataset]);
+        let has_erased = |index: LogIndex, keys: &KeyBlock| {
+            // A clone has the tombstones of its source under the schema of its own creation.
+            let then = history.at(index.max(LogIndex(table.dataset.incarnation.0)));
+            let rows = then.and_then(|it| matches.select(table.dataset, &it.schema));
+            rows.is_some_and(|rows| keys.iter().any(|key| rows.matches(key)))
+        };
         loop {
             let page = catalog::tombstone_page(self.cx.view(), table.dataset, (after, id))?;
-            if let Some((index, ..)) = page.iter().find(|(.., keys)| keys.iter().any(matches)) {
+            if let Some((index, ..)) = page.iter().find(|(index, _, keys)| has_erased(*index, keys))
+            {
                 return Ok(Some(format!(
                     "the delete at index {index} of table {} has an erased key",
                     table.name
@@ -129,7 +153,10 @@ impl Eraser {
             if !is_earlier(&file) || !read.insert(key.clone()) {
                 continue;
             }
-            match count_keys(&context, &file, matches).await {
+            let version = file.schema_version;
+            let schema = catalog::schema(self.cx.view(), table.dataset, version, LogIndex::MAX)?;
+            let Some(selector) = matches.select(table.dataset, &schema) else { continue };
+            match count_keys(&context, &file, &selector).await {
                 Ok(rows) if rows.range(..id).next().is_none() => {}
                 Ok(_) => problems.push(format!("file {key} has erased rows")),
                 Err(_) if self.purged_at(table.dataset)?.is_some() => break,

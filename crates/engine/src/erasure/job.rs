@@ -1,4 +1,4 @@
-//! The `erase` job: takes the oldest open erasure through its stages.
+//! One step of an erasure: what this member does at its present stage.
 
 use std::time::Duration;
 
@@ -12,18 +12,11 @@ use super::Eraser;
 use super::objects::Buckets;
 use super::rewrite::CleanFiles;
 use crate::api::Caller;
-use crate::config::Config;
 use crate::error::Error;
-use crate::job_runner::{Job, Periodic};
+use crate::job_runner::Job;
 
-const EVERY: Duration = Duration::from_millis(500);
 /// The pause between two polls of what an erasure waits for.
-const POLL_EVERY: Duration = Duration::from_millis(50);
-
-#[derive(Debug, Default)]
-pub(crate) struct EraseJob {
-    clean: CleanFiles,
-}
+pub(super) const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// An erasure at one stage, with the tables that it covers.
 pub(super) struct Open {
@@ -34,46 +27,10 @@ pub(super) struct Open {
     pub(super) seen: LogIndex,
 }
 
-impl Periodic for EraseJob {
-    const JOB: Job = Job::Erase;
-    type Component = Eraser;
-
-    fn pause(&mut self, _config: &Config) -> Duration {
-        EVERY
-    }
-
-    async fn run(&mut self, eraser: &Eraser) -> Result<(), Error> {
-        let cx = &eraser.cx;
-        while cx.lifecycle.has_caught_up() && !cx.raft.is_quarantined() {
-            let seen = cx.applied();
-            let Some((id, record)) = catalog::erasure_queue(cx.view())?.into_iter().next() else {
-                break;
-            };
-            let open =
-                Open { id, tables: catalog::families(cx.view(), &record.roots)?, record, seen };
-            match cx.unless_stopping(Box::pin(eraser.step(&open, &mut self.clean))).await {
-                // The state has changed since it was read.
-                Err(
-                    Error::Rejected(
-                        Rejection::Catalog(CatalogFault::ErasureStage(_))
-                        | Rejection::File { .. }
-                        | Rejection::DatasetNotFound { .. },
-                    )
-                    | Error::DatasetNotFound { .. },
-                ) => tokio::time::sleep(POLL_EVERY).await,
-                stepped => stepped?,
-            }
-        }
-        self.clean = CleanFiles::default();
-        eraser.runner.note_progress(Job::Erase, String::new());
-        Ok(())
-    }
-}
-
 impl Eraser {
     /// Reports what the job waits for, and pauses.
     pub(super) async fn wait_for(&self, what: &str) {
-        self.runner.note_progress(Job::Erase, format!("waiting for {what}"));
+        self.note(format!("waiting for {what}"));
         tokio::time::sleep(POLL_EVERY).await;
     }
 
@@ -81,7 +38,7 @@ impl Eraser {
         self.proposer.propose(&Caller::system(), Command::Erasure(change), &[]).await
     }
 
-    async fn step(&self, open: &Open, clean: &mut CleanFiles) -> Result<(), Error> {
+    pub(super) async fn step(&self, open: &Open, clean: &mut CleanFiles) -> Result<(), Error> {
         let (erasure, stage) = (open.id, open.record.stage_since);
         let (node, due) = (self.cx.node_id(), self.unconfirmed(&open.record));
         if due.contains(&node) {
@@ -89,8 +46,14 @@ impl Eraser {
             let confirm = ErasureChange::Confirm { erasure, stage, node: NodeId(node), problems };
             return self.propose(confirm).await.map(drop);
         }
-        if !due.is_empty() || !self.cx.leads() {
-            self.wait_for(if due.is_empty() { "the leader" } else { "other members" }).await;
+        if !due.is_empty() {
+            self.wait_for("other members").await;
+            return Ok(());
+        }
+        if !self.cx.leads() {
+            self.progress.note_idle(erasure, "waiting for the leader");
+            self.runner.note_progress(Job::Erase, "waiting for the leader".to_owned());
+            tokio::time::sleep(POLL_EVERY).await;
             return Ok(());
         }
         let is_done = match open.record.stage {
@@ -119,11 +82,13 @@ impl Eraser {
             ))));
         }
         if open.record.stage == ErasureStage::Checking {
+            let _permit = self.progress.reads.acquire().await;
             return Box::pin(self.check(open)).await;
         }
         // Also before the purge, for a member that has joined or fetched an old file since.
         self.delete_objects(open, Buckets::Own).await?;
         if open.record.stage == ErasureStage::Purging {
+            let _permit = self.progress.purges.acquire().await;
             self.purge(open).await?;
         }
         Ok(Vec::new())

@@ -9,6 +9,7 @@ use std::time::Duration;
 use alluvium_materialize::lance::backend::Twin;
 use alluvium_materialize::lance::count_twin_keys;
 use alluvium_materialize::{has_key_before, object_key};
+use alluvium_parquet::Projection;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::ErasedFile;
 use alluvium_storage::DataFileName;
@@ -201,12 +202,21 @@ impl Search<'_> {
         let (mut verdict, mut tried) = (None, Vec::new());
         for table in tables {
             for schema in (1..).map_while(|version| self.schema(*table, version)) {
-                let key: Vec<_> = schema.key_fields().into_iter().cloned().collect();
+                let Some(rows) = self.matches.select(*table, &schema) else {
+                    // Nothing was erased from this version, so a file that has it is clean.
+                    if has_columns(bytes, &schema) {
+                        verdict = Some(Verdict::Clean);
+                    }
+                    continue;
+                };
+                let key = (*table, Vec::from_iter(rows.schema.key_fields().into_iter().cloned()));
                 if tried.contains(&key) {
                     continue;
                 }
                 tried.push(key);
-                match has_key_before(bytes.clone(), &schema, self.open.id, self.matches) {
+                match has_key_before(bytes.clone(), &rows.schema, self.open.id, &|key| {
+                    rows.matches(key)
+                }) {
                     Some(true) => return Some(Verdict::HasRows),
                     Some(false) => verdict = Some(Verdict::Clean),
                     None => {}
@@ -249,7 +259,11 @@ impl Search<'_> {
         let (schema_version, bytes) = (SchemaVersion(name.schema_version), listed.meta.size);
         let twin = Twin { file, schema_version, nonce: name.nonce, rows: bytes / ROW_BYTES, bytes };
         let rows_now = record.and_then(|record| Some(record.attested()?.rows));
-        Ok(match count_twin_keys(reader.as_ref(), (&twin, &schema), self.matches).await {
+        let Some(erased) = self.matches.select(listed.table, &schema) else {
+            return Ok(Verdict::Clean);
+        };
+        let matches = |key: &[u8]| erased.matches(key);
+        Ok(match count_twin_keys(reader.as_ref(), (&twin, &erased.schema), &matches).await {
             // A file that was planned after the request may have later rows with those keys.
             Ok((rows, matching)) if matching == 0 || Some(rows) == rows_now => Verdict::Clean,
             Ok(_) => Verdict::HasRows,
@@ -287,4 +301,9 @@ impl Search<'_> {
             Verdict::Unknown
         })
     }
+}
+
+fn has_columns(file: &Bytes, schema: &Schema) -> bool {
+    let names = schema.fields.iter().map(|field| field.name.clone()).collect();
+    alluvium_parquet::open(file.clone(), &Projection::Columns(names)).is_ok()
 }

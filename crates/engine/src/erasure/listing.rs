@@ -15,6 +15,7 @@ use object_store::ObjectMeta;
 
 use super::Eraser;
 use super::job::Open;
+use super::progress::overlap;
 use crate::buckets::orphan_files::{referenced, table_of};
 use crate::error::{Error, error_chain};
 
@@ -111,10 +112,26 @@ impl Eraser {
             // The state must be at least as new as the listing.
             self.proposer.linearizable().await?;
             let referenced = referenced(self.cx.view())?;
+            let rewritten = self.rewritten_by_others(open)?;
             found.retain(|it| {
-                !matches!(it.object.kind, ObjectKind::DataFile(name) if referenced.contains(&name.key()))
+                !matches!(it.object.kind, ObjectKind::DataFile(name)
+                    if referenced.contains(&name.key()) || rewritten.contains(&(it.table, name.file)))
             });
         }
         Ok(found)
+    }
+
+    /// Returns the files that the open erasures of other tables replace, by owner. That may be a
+    /// purged table, and those erasures decide which of the objects are still needed.
+    fn rewritten_by_others(&self, open: &Open) -> Result<BTreeSet<(DatasetKey, u64)>, Error> {
+        let (view, mut files) = (self.cx.view(), BTreeSet::new());
+        for (id, other) in catalog::erasure_queue(view)? {
+            if other.completion.is_none() && !overlap(&open.record, &other) {
+                files.extend(
+                    catalog::erased_files(view, id)?.iter().map(|it| (it.owner, it.file.0)),
+                );
+            }
+        }
+        Ok(files)
     }
 }

@@ -4,28 +4,31 @@
 //! The state has the stage of each erasure. The `erase` job of each member does what that stage
 //! needs and confirms it in the log, so any node may stop at any point.
 
+mod changed_values;
 mod check;
 mod hidden;
 mod holders;
-pub(crate) mod job;
+mod job;
 mod leftovers;
 mod listing;
 mod objects;
+mod plan;
+pub(crate) mod progress;
 mod purge;
+pub(crate) mod queue;
 mod receipt;
+mod request;
 mod rewrite;
+mod scope;
+mod stored_rows;
+mod targets;
 
 use std::sync::Arc;
 
 use alluvium_query::QueryEngine;
-use alluvium_rows::KeyEncoder;
-use alluvium_state_machine::catalog::{self, ErasureScope};
-use alluvium_state_machine::record::DatasetRecord;
-use alluvium_types::limits::ERASURE_KEYS_MAX;
 use alluvium_types::{Command, ErasureChange, LogIndex, Outcome, Rejection, Role};
 
 use crate::api::Caller;
-use crate::authentication::secrets::random_bytes;
 use crate::context::Context;
 use crate::error::Error;
 use crate::export::delta_lake::DeltaExporter;
@@ -37,10 +40,16 @@ use crate::job_runner::JobRunner;
 use crate::log::proposer::Proposer;
 use crate::maintenance::log_truncation::LogTruncator;
 use crate::sql::held::HeldResults;
-use crate::tables::keys;
 use crate::tables::types::TombstoneKeys;
 
+use plan::Plan;
+use progress::Progress;
+
+pub use plan::ErasedTable;
 pub use receipt::{Erasure, ReplacedFile};
+
+/// How often an erasure is planned while its tables change.
+const ATTEMPTS_MAX: usize = 4;
 
 /// Begins erasures for a client, and does the work of the `erase` job.
 #[derive(Debug)]
@@ -52,6 +61,7 @@ pub(crate) struct Eraser {
     pub(crate) indexer: Arc<Indexer>,
     pub(crate) collector: Arc<GarbageCollector>,
     pub(crate) truncator: Arc<LogTruncator>,
+    pub(crate) progress: Arc<Progress>,
     pub(crate) runner: JobRunner,
     pub(crate) proposer: Proposer,
     pub(crate) inventory: Arc<FileInventory>,
@@ -70,51 +80,47 @@ impl Eraser {
         if let Some(first) = self.proposer.first_response(caller, is_erasure).await? {
             return self.receipt(first.index).await;
         }
-        let table = self.proposer.target(name).await?;
-        if table.schema.key_columns.is_empty() {
-            return Err(Error::Rejected(Rejection::Keyless));
-        }
-        let command = Command::Erasure(self.first_step(&table.record).await?);
-        let refused = |reason: &str| {
-            Error::Rejected(Rejection::Illegal {
-                command: command.kind(),
-                reason: reason.to_owned(),
-            })
-        };
-        let encoder = KeyEncoder::new(&table.schema)?;
-        let blocks = match keys {
-            TombstoneKeys::Batches(batches) => {
-                keys::blocks_of(keys::of_batches(&encoder, &batches)?)?
-            }
-            TombstoneKeys::Texts(texts) => keys::blocks_of(keys::of_texts(&encoder, &texts)?)?,
-            TombstoneKeys::Predicate(_) => {
-                return Err(refused("an erasure takes keys, not a predicate"));
+        let mut attempts = 1;
+        let id = loop {
+            let Plan { command, request, .. } = self.stable_plan(name, &keys).await?;
+            match self.proposer.propose(caller, command, request.keys.as_bytes()).await {
+                // A session would repeat its first response, and a precondition is the caller's.
+                Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
+                    if attempts < ATTEMPTS_MAX
+                        && caller.session.is_none()
+                        && caller.expected_index.is_none() =>
+                {
+                    attempts += 1;
+                }
+                proposed => break proposed?.index,
             }
         };
-        let body = match blocks.as_slice() {
-            [] => return Err(refused("it names no key")),
-            [block] if block.len() <= ERASURE_KEYS_MAX => block.as_bytes(),
-            _ => return Err(refused("an erasure can have at most 4,096 keys")),
-        };
-        let id = self.proposer.propose(caller, command, body).await?.index;
         self.receipt(id).await.map_err(Error::after_an_entry)
     }
 
-    /// Returns the command that begins an erasure in a table.
-    async fn first_step(&self, table: &DatasetRecord) -> Result<ErasureChange, Error> {
-        let is_current = self.proposer.can_erase_across_renames().await?;
-        let (view, dataset, salt) = (self.cx.view(), table.dataset, random_bytes());
-        let roots = catalog::erasure_roots(view, table, ErasureScope::AcrossRenames)?;
-        for covered in catalog::families(view, &roots)? {
-            // Lost rows could never be sealed, and so never be rewritten.
-            self.proposer.check_none_lost(covered.dataset)?;
-        }
-        // During an upgrade the older command will do if it covers the same tables. Otherwise the
-        // newer one is refused, with the members that cannot read it.
-        if !is_current && roots == catalog::erasure_roots(view, table, ErasureScope::PresentName)? {
-            return Ok(ErasureChange::Begin { dataset, salt });
-        }
-        Ok(ErasureChange::BeginAcrossRenames { dataset, salt })
+    /// Returns the tables that an erasure would cover, by name.
+    pub(crate) async fn preview(
+        &self,
+        name: &str,
+        keys: TombstoneKeys,
+    ) -> Result<Vec<ErasedTable>, Error> {
+        self.proposer.who.check_role(Role::Admin)?;
+        let count = || async {
+            let _lease = self.inventory.leases.take(self.cx.applied());
+            let (plan, mut found) = (Box::pin(self.plan(name, &keys)).await?, Vec::new());
+            self.inventory.await_all_files(self.cx.applied(), false).await?;
+            for table in plan.tables.iter().filter(|it| !it.record.schema_version.is_provisional())
+            {
+                found.push(self.count(table, &plan.erased).await?);
+            }
+            found.sort_by_key(|it| (it.branch.clone(), it.table.clone(), it.is_dropped));
+            Ok(found)
+        };
+        Box::pin(until_stable(count)).await
+    }
+
+    async fn stable_plan(&self, name: &str, keys: &TombstoneKeys) -> Result<Plan, Error> {
+        Box::pin(until_stable(|| self.plan(name, keys))).await
     }
 
     /// Has every member check a completed erasure again.
@@ -127,4 +133,17 @@ impl Eraser {
         self.proposer.propose(caller, command, &[]).await?;
         self.receipt(id).await
     }
+}
+
+/// Repeats a read of stored rows while a seal, an expiry or an erasure takes some of them away.
+async fn until_stable<T, F: Future<Output = Result<T, Error>>>(
+    read: impl Fn() -> F,
+) -> Result<T, Error> {
+    for _ in 1..ATTEMPTS_MAX {
+        match read().await {
+            Err(Error::Rejected(Rejection::ExpectedIndex { .. })) => {}
+            done => return done,
+        }
+    }
+    read().await
 }

@@ -9,7 +9,6 @@ use alluvium_types::{CatalogFault, LogIndex, Rejection, Role, bucket_of};
 use super::Eraser;
 use crate::error::Error;
 use crate::holders::Holder;
-use crate::job_runner::Job;
 
 const UNRECORDED: &str =
     "any bucket that a member's log names with this erasure (not recorded below cluster format 15)";
@@ -98,7 +97,7 @@ impl Eraser {
             keys_hash: hex(record.keys_hash),
             state: record.stage.name(),
             waiting_for: self.unconfirmed(&record),
-            progress: self.progress(id)?,
+            progress: self.progress_of(id)?,
             completed_at_ms: end.map(|end| end.at_ms),
             files: catalog::erased_files(view, id)?.into_iter().map(replaced).collect(),
             members: end.iter().flat_map(|end| &end.members).map(|node| node.0).collect(),
@@ -167,16 +166,15 @@ impl Eraser {
         members.filter(|node| record.stage.needs_members() && is_due(node)).collect()
     }
 
-    fn progress(&self, id: LogIndex) -> Result<Option<String>, Error> {
+    fn progress_of(&self, id: LogIndex) -> Result<Option<String>, Error> {
         let queue = catalog::erasure_queue(self.cx.view())?;
-        let job = self.runner.reports().into_iter().find(|job| job.name == Job::Erase.name());
-        Ok(match queue.iter().position(|(queued, _)| *queued == id) {
-            None => None,
-            Some(0) => job.and_then(|job| match job.failures_in_a_row {
-                0 => job.progress.filter(|text| !text.is_empty()),
-                _ => job.last_error,
-            }),
-            Some(_) => Some(format!("waiting for erasure {}", queue[0].0)),
+        let Some((_, record)) = queue.iter().find(|(queued, _)| *queued == id) else {
+            return Ok(None);
+        };
+        let report = self.progress.of(id);
+        Ok(match self.progress.blocker(&queue, (id, record)) {
+            Some(other) => Some(format!("waiting for erasure {other}")),
+            None => report.failure.or(report.activity),
         })
     }
 }

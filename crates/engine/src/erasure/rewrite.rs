@@ -2,30 +2,31 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_materialize::{KeyBounds, count_keys, file_key};
-use alluvium_state_machine::catalog;
+use alluvium_materialize::{count_keys, file_key};
+use alluvium_state_machine::catalog::{self, ErasedKeys, RowSelector, SchemaHistory};
 use alluvium_state_machine::record::{DatasetRecord, FileContent, FileRecord, FileState};
 use alluvium_types::limits::REWRITE_INDEXES_MAX;
-use alluvium_types::{Command, ErasureChange, FileId, KeyBlock, LogIndex, Seal};
+use alluvium_types::{Command, ErasureChange, FileId, LogIndex, Seal};
 use object_store::path::Path;
 
 use super::Eraser;
 use super::job::Open;
+use super::stored_rows::may_have;
 use crate::api::Caller;
 use crate::error::Error;
-use crate::job_runner::Job;
 
 /// The objects that are known to have no row of an erasure.
-pub(super) type CleanFiles = BTreeSet<(LogIndex, Path)>;
+pub(super) type CleanFiles = BTreeSet<Path>;
 
 impl Eraser {
     /// Goes once through all files. Returns whether none of them had a row.
     pub(super) async fn rewrite(&self, open: &Open, clean: &mut CleanFiles) -> Result<bool, Error> {
         let (view, id) = (self.cx.store.as_ref(), open.id);
-        let Some(keys) = catalog::erasure_keys(view, id)? else { return Ok(false) };
+        let Some(keys) = ErasedKeys::of(view, id)? else { return Ok(false) };
         let mut is_clean = true;
         for table in &open.tables {
             let dataset = table.dataset;
+            self.note(format!("waiting for the data files of table {}", table.name));
             let counters = catalog::counters(view, dataset)?;
             if 0 < counters.unsealed_deltas && counters.unsealed_first < id {
                 // A clone has copied them since the request.
@@ -40,15 +41,19 @@ impl Eraser {
                 return Ok(false);
             }
             self.inventory.await_all_files(self.cx.applied(), false).await?;
+            if files.is_empty() {
+                continue;
+            }
+            let history = SchemaHistory::of(view, table)?;
             for (nth, file) in (1..).zip(&files) {
-                let object = (id, file_key(dataset, file));
+                let object = file_key(dataset, file);
                 if clean.contains(&object) {
                     continue;
                 }
-                let progress =
-                    format!("reading file {nth} of {} of table {}", files.len(), table.name);
-                self.runner.note_progress(Job::Erase, progress);
-                match self.rows_in((table, file), &keys, id).await? {
+                let schema = catalog::schema(view, dataset, file.schema_version, LogIndex::MAX)?;
+                let Some(selector) = keys.select(&history, &schema) else { continue };
+                self.note(format!("reading file {nth} of {} of table {}", files.len(), table.name));
+                match self.rows_in((table, file), &selector, id).await? {
                     rows if rows.is_empty() => drop(clean.insert(object)),
                     rows => {
                         self.replace(id, (table, file), rows).await?;
@@ -64,19 +69,15 @@ impl Eraser {
     async fn rows_in(
         &self,
         (table, file): (&DatasetRecord, &FileRecord),
-        keys: &KeyBlock,
+        selector: &RowSelector<'_>,
         id: LogIndex,
     ) -> Result<Vec<(LogIndex, u64)>, Error> {
         let context = self.inventory.file_context(table.dataset)?;
-        let schema =
-            catalog::schema(self.cx.view(), table.dataset, file.schema_version, LogIndex::MAX)?;
-        let first_key = schema.key_fields().first().map(|field| field.id);
-        let bounds =
-            file.attested().zip(first_key).and_then(|(it, field)| KeyBounds::of(it, field));
-        if bounds.is_some_and(|bounds| !keys.iter().any(|key| bounds.may_have(key))) {
+        if !may_have(file, selector) {
             return Ok(Vec::new());
         }
-        let counts = count_keys(&context, file, &|key| keys.contains(key)).await;
+        let _permit = self.progress.reads.acquire().await;
+        let counts = count_keys(&context, file, selector).await;
         // The next run finds a corrupt copy repaired.
         let counts = counts.inspect_err(|_| self.inventory.schedule_repair(file.file))?;
         let earlier = counts.into_iter().filter(|(index, _)| *index < id);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use alluvium_types::LogIndex;
 
 use crate::api::Caller;
-use crate::erasure::{Eraser, Erasure};
+use crate::erasure::{ErasedTable, Eraser, Erasure};
 use crate::error::Error;
 use crate::node::Node;
 use crate::sql::held::Hold;
@@ -23,6 +23,7 @@ impl Node {
             indexer: Arc::clone(&self.parts.indexer),
             collector: Arc::clone(&replica.collector),
             truncator: Arc::clone(&replica.truncator),
+            progress: Arc::clone(&self.parts.erasures),
             runner: replica.runner.clone(),
             proposer,
             inventory,
@@ -35,7 +36,8 @@ impl Node {
     /// background, also after a restart; poll [`Node::erasure`] for its receipt.
     ///
     /// # Errors
-    /// Without the admin role; if the table does not exist or has no key; for a predicate.
+    /// Without the admin role; if the table does not exist or has no key; for a predicate; if the
+    /// rows cannot be told from others across a change of the key.
     pub async fn erase(
         &self,
         caller: &Caller,
@@ -51,6 +53,19 @@ impl Node {
     #[must_use]
     pub fn hold(&self, result: Option<&QueryStream>) -> Hold {
         self.parts.held.hold(self.cx().applied(), result.map(|it| Arc::clone(it.stats())))
+    }
+
+    /// Returns the tables that [`Node::erase`] would cover, with the rows that each would lose. It
+    /// changes nothing.
+    ///
+    /// # Errors
+    /// As [`Node::erase`].
+    pub async fn preview_erasure(
+        &self,
+        name: &str,
+        keys: TombstoneKeys,
+    ) -> Result<Vec<ErasedTable>, Error> {
+        Box::pin(self.eraser().preview(name, keys)).await
     }
 
     /// Returns the progress or the receipt of an erasure.

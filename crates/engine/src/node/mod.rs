@@ -98,6 +98,7 @@ struct Parts {
     combiner: Arc<Combiner>,
     key_locks: Arc<KeyLocks>,
     held: Arc<HeldResults>,
+    erasures: Arc<crate::erasure::progress::Progress>,
     effects: Arc<SharedEffects>,
     metrics: Arc<metrics::CommandMetrics>,
     request_log: Arc<RequestLog>,

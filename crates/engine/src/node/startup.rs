@@ -22,7 +22,7 @@ use crate::buckets::request_log::RequestLog;
 use crate::cluster::peer_port::{Port, check_join_addresses, identify, peer_identity};
 use crate::config::{Config, DeltaLake};
 use crate::context::Context;
-use crate::erasure::job::EraseJob;
+use crate::erasure::queue::EraseJob;
 use crate::error::{Error, error_chain};
 use crate::export::delta_lake::DeltaExporter;
 use crate::export::lance::directory::LanceDirectory;
@@ -266,6 +266,7 @@ impl Parts {
             probes: Arc::default(),
             key_locks: Arc::default(),
             held: Arc::default(),
+            erasures: Arc::default(),
             awaits_dialect: AtomicBool::new(false),
             awaits_admin: AtomicBool::new(false),
             drop_grace_ms: crate::tables::drops::DROP_GRACE_MS.into(),

@@ -1,0 +1,119 @@
+//! The tables that an erasure covers, and the columns of each that the requested keys are values of
+//! (ADR 0086).
+
+use std::collections::BTreeSet;
+
+use alluvium_state_machine::View;
+use alluvium_state_machine::catalog::{self, SchemaHistory, encode_alike};
+use alluvium_state_machine::record::DatasetRecord;
+use alluvium_types::{CommandKind, Field, LogIndex, Rejection, Schema};
+
+use super::stored_rows::Source;
+use crate::error::Error;
+
+/// A covered table.
+#[derive(Debug)]
+pub(super) struct Covered {
+    pub(super) record: DatasetRecord,
+    pub(super) branch: Option<String>,
+    pub(super) history: SchemaHistory,
+    /// The identities of the request's columns in this table, which need not have them.
+    pub(super) columns: Vec<Field>,
+    pub(super) sources: Vec<Source>,
+}
+
+/// Covered tables with a common ancestor. There is at least one.
+pub(super) type Family = Vec<Covered>;
+
+impl Covered {
+    /// Returns a version with the request's columns as its key, if it has them.
+    pub(super) fn with_requested(&self, schema: &Schema) -> Option<Schema> {
+        self.history.keyed_by(schema, &self.columns)
+    }
+
+    /// Returns the refusal of an erasure because of this table.
+    pub(super) fn refusal(&self, reason: &str) -> Error {
+        let place = match (&self.branch, self.record.dropped) {
+            (Some(branch), _) => format!(" of branch \"{branch}\""),
+            (None, true) => " (dropped)".to_owned(),
+            (None, false) => String::new(),
+        };
+        refusal(&format!("cannot erase from table \"{}\"{place}: {reason}", self.record.name))
+    }
+
+    /// As [`Self::refusal`], for an obstacle in its history.
+    pub(super) fn ambiguity(&self, reason: &str) -> Error {
+        let hint = match self.record.dropped {
+            true => "purge it",
+            false => "expire its history from before its key was changed, or purge it",
+        };
+        self.refusal(&format!("{reason}; {hint}"))
+    }
+}
+
+pub(super) fn refusal(reason: &str) -> Error {
+    let (command, reason) = (CommandKind::Tombstone, reason.to_owned());
+    Error::Rejected(Rejection::Illegal { command, reason })
+}
+
+/// Returns the names of a key for a message.
+pub(super) fn listed(schema: &Schema) -> String {
+    format!("({})", schema.key_columns.join(", "))
+}
+
+/// Returns the family of `named`, and those of the tables that had its name and, at some time, the
+/// key that `schema` has.
+pub(super) fn families(
+    view: &dyn View,
+    named: &DatasetRecord,
+    schema: &Schema,
+) -> Result<Vec<Family>, Error> {
+    let own = SchemaHistory::of(view, named)?;
+    let schemas = own.entries.iter().map(|it| &it.schema);
+    let wanted = Vec::from_iter(schemas.filter(|it| it.key_ids() == schema.key_ids()));
+    let is_wanted = |other: &Schema| {
+        wanted.iter().any(|it| it.key_columns == other.key_columns)
+            && wanted.iter().any(|it| encode_alike(it.key_fields(), other.key_fields()))
+    };
+    let (mut roots, mut found) = (BTreeSet::from([own.root]), vec![family(view, &own, schema)?]);
+    for namesake in catalog::namesakes(view, &named.name)? {
+        let history = SchemaHistory::of(view, &namesake)?;
+        if let Some(keyed) = history.entries.iter().rfind(|it| is_wanted(&it.schema))
+            && roots.insert(history.root)
+        {
+            found.push(family(view, &history, &keyed.schema)?);
+        }
+    }
+    found.retain(|family| !family.is_empty());
+    Ok(found)
+}
+
+/// Returns the relatives of a table, whose version `keyed` has the request's columns as its key.
+fn family(view: &dyn View, anchor: &SchemaHistory, keyed: &Schema) -> Result<Family, Error> {
+    let mut tables = Vec::new();
+    for listed in catalog::families(view, &[anchor.root])? {
+        // The rows first, so that the history has the version of each.
+        let sources = Source::all(view, listed.dataset)?;
+        let record = catalog::dataset(view, listed.dataset, LogIndex::MAX)?.unwrap_or(listed);
+        let history = SchemaHistory::of(view, &record)?;
+        let columns = keyed.key_fields().into_iter().map(|it| counterpart(anchor, it, &history));
+        let (columns, branch) = (columns.collect(), catalog::branch_of(view, record.dataset)?);
+        tables.push(Covered { record, branch, history, columns, sources });
+    }
+    Ok(tables)
+}
+
+/// Returns the identity that a column of `anchor` has in a relative. One that both have added since
+/// they parted, as a branch and its merge do, is known by its name.
+fn counterpart(anchor: &SchemaHistory, column: &Field, relative: &SchemaHistory) -> Field {
+    let identity = anchor.identity(column);
+    if relative.fields().any(|it| relative.is_column(it, &identity)) {
+        return identity;
+    }
+    let is_namesake = |other: &&Field| {
+        let other_identity = relative.identity(other);
+        anchor.fields().any(|it| it.id == column.id && it.name == other.name)
+            && !anchor.fields().any(|it| anchor.is_column(it, &other_identity))
+    };
+    relative.fields().rfind(is_namesake).map_or(identity, |it| relative.identity(it))
+}

@@ -1,0 +1,94 @@
+//! Reads all stored rows of a covered table, of its whole history, without changing anything.
+
+use alluvium_materialize::{KeyBounds, read_delta, scan_file};
+use alluvium_state_machine::View;
+use alluvium_state_machine::catalog::{self, RowSelector};
+use alluvium_state_machine::record::{DeltaRecord, FileRecord, FileState};
+use alluvium_types::{DatasetKey, LogIndex, Rejection, Schema, SchemaVersion};
+use arrow::array::RecordBatch;
+
+use super::Eraser;
+use super::scope::Covered;
+use crate::error::Error;
+
+pub(super) type Visit<'a> =
+    &'a mut (dyn FnMut(&RecordBatch) -> Result<(), alluvium_rows::Error> + Send);
+
+/// Stored rows of one schema version. A row can be in several sources.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    File(FileRecord),
+    /// Unsealed rows.
+    Delta(LogIndex, DeltaRecord),
+}
+
+impl Source {
+    pub(super) fn all(view: &dyn View, table: DatasetKey) -> Result<Vec<Self>, Error> {
+        // The deltas first: those of a seal in between are then listed twice, and never missed.
+        let deltas = catalog::deltas(view, table, LogIndex::MAX)?.into_iter();
+        let mut files = catalog::files(view, table, LogIndex::MAX)?;
+        files.retain(|it| matches!(it.state, FileState::Live(_) | FileState::Replaced { .. }));
+        let deltas = deltas.map(|(index, delta)| Self::Delta(index, delta));
+        Ok(deltas.chain(files.into_iter().map(Self::File)).collect())
+    }
+
+    pub(super) fn version(&self) -> SchemaVersion {
+        match self {
+            Self::File(file) => file.schema_version,
+            Self::Delta(_, delta) => delta.schema_version,
+        }
+    }
+
+    /// Returns whether its statistics allow a NULL in a key column of `keyed`.
+    pub(super) fn may_have_null(&self, keyed: &Schema) -> bool {
+        let stats = match self {
+            Self::File(file) => file.attested().map_or(&[][..], |it| &it.stats[..]),
+            Self::Delta(..) => &[],
+        };
+        keyed.key_fields().iter().any(|field| {
+            field.nullable && !stats.iter().any(|it| it.field == field.id && it.null_count == 0)
+        })
+    }
+}
+
+/// Returns whether the statistics of a file allow a row that a selector matches.
+pub(super) fn may_have(file: &FileRecord, selector: &RowSelector<'_>) -> bool {
+    let first_key = selector.schema.key_ids().first().copied();
+    let bounds = file.attested().zip(first_key).and_then(|(it, field)| KeyBounds::of(it, field));
+    bounds.is_none_or(|bounds| selector.keys.iter().any(|key| bounds.may_have(key)))
+}
+
+impl Covered {
+    /// Returns its sources, each with its schema.
+    pub(super) fn rows(&self) -> Vec<(&Source, &Schema)> {
+        self.sources.iter().filter_map(|it| Some((it, self.history.get(it.version())?))).collect()
+    }
+}
+
+impl Eraser {
+    /// Passes the rows of a source to `visit`, with at least some columns and the index column.
+    /// Fails with a conflict if a seal, an expiry or another erasure has taken the source.
+    pub(super) async fn read(
+        &self,
+        table: &Covered,
+        (source, schema): (&Source, &Schema),
+        columns: &[String],
+        visit: Visit<'_>,
+    ) -> Result<(), Error> {
+        let dataset = table.record.dataset;
+        let context = self.inventory.file_context(dataset)?;
+        let read = match source {
+            Source::File(file) => Box::pin(scan_file(&context, file, columns, visit)).await,
+            Source::Delta(index, delta) => {
+                tokio::task::yield_now().await;
+                read_delta(context.log.as_ref(), delta, *index, schema)
+                    .and_then(|batches| Ok(batches.iter().try_for_each(visit)?))
+            }
+        };
+        if read.is_err() && !Source::all(self.cx.view(), dataset)?.contains(source) {
+            let (expected, actual) = (table.history.present().since, self.cx.applied());
+            return Err(Error::Rejected(Rejection::ExpectedIndex { expected, actual }));
+        }
+        Ok(read?)
+    }
+}

@@ -1,0 +1,228 @@
+//! Finds the values that the erased rows have under each key that a family has had (ADR 0086).
+//!
+//! Within one key, an erasure removes all rows of a value, so that no tombstone is left with it.
+//! Where that would take another row too, or where a row cannot be told, it is refused.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alluvium_rows::KeyEncoder;
+use alluvium_state_machine::catalog::locate;
+use alluvium_types::{ErasureTarget, Schema};
+use arrow::array::RecordBatch;
+
+use super::Eraser;
+use super::request::{Request, RowKey};
+use super::scope::{Covered, listed};
+use super::stored_rows::Source;
+use crate::error::Error;
+
+/// The rows that have one value of another key than the requested one.
+#[derive(Debug, Default)]
+struct Evidence {
+    /// The kinds of those in the versions that have that key.
+    has_erased: bool,
+    has_other: bool,
+    has_unknown: bool,
+    /// Whether a row with other requested columns has the value in another version.
+    has_other_elsewhere: bool,
+}
+
+impl Evidence {
+    fn add(&mut self, row: RowKey, has_that_key: bool) {
+        match (row, has_that_key) {
+            (RowKey::Erased, true) => self.has_erased = true,
+            (RowKey::Other, true) => self.has_other = true,
+            (RowKey::Unknown, true) => self.has_unknown = true,
+            (RowKey::Other, false) => self.has_other_elsewhere = true,
+            (RowKey::Erased | RowKey::Unknown, false) => {}
+        }
+    }
+
+    /// Returns whether the value is that of an erased row; `None` if that is ambiguous.
+    fn is_erased(&self) -> Option<bool> {
+        match (self.has_erased, self.has_other) {
+            (true, true) => None,
+            (true, false) => Some(true),
+            // An erased row has taken the value over, unless it is all that became of the other.
+            (false, true) => self.has_other_elsewhere.then_some(false),
+            (false, false) => (!(self.has_unknown && self.has_other_elsewhere)).then_some(true),
+        }
+    }
+}
+
+impl Eraser {
+    /// Returns the targets of a family. It reads rows only if the family has rows under another key.
+    pub(super) async fn targets(
+        &self,
+        family: &[Covered],
+        request: &Request,
+    ) -> Result<Vec<ErasureTarget>, Error> {
+        let mut targets = unresolved(family, request)?;
+        for target in targets.iter_mut().filter(|it| it.keys.is_some()) {
+            let values = Box::pin(self.values(family, request, target)).await?;
+            target.keys = Some(match target.has_requested_columns || values.is_empty() {
+                true => values.into_iter().collect(),
+                false => Box::pin(self.attribute(family, request, target, values)).await?,
+            });
+        }
+        Ok(targets)
+    }
+
+    /// Returns the values that erased rows have in the columns of a target, in any version.
+    async fn values(
+        &self,
+        family: &[Covered],
+        request: &Request,
+        target: &ErasureTarget,
+    ) -> Result<BTreeSet<Vec<u8>>, Error> {
+        let (mut values, mut is_linked, mut unlinked) = (BTreeSet::new(), false, None);
+        for table in family {
+            for (source, schema) in table.rows() {
+                let Some(own) = table.history.encoded_by(schema, &target.columns) else { continue };
+                let Some(requested) = table.with_requested(schema) else {
+                    if locate(target, &table.history, schema).is_some() {
+                        unlinked = Some((table, own));
+                    }
+                    continue;
+                };
+                is_linked = true;
+                let mut add = |value: &[u8], row| {
+                    if row == RowKey::Erased {
+                        values.insert(value.to_vec());
+                    }
+                };
+                let keys = (&own, Some(&requested));
+                self.read_values((table, source), keys, request, &mut add).await?;
+            }
+        }
+        match unlinked.filter(|_| !is_linked) {
+            Some((table, own)) => Err(table.ambiguity(&format!(
+                "it has rows under the primary key {} that lack the columns of the erased key",
+                listed(&own)
+            ))),
+            None => Ok(values),
+        }
+    }
+
+    /// Keeps those of the values whose rows are all erased, in the versions with the target's key.
+    async fn attribute(
+        &self,
+        family: &[Covered],
+        request: &Request,
+        target: &ErasureTarget,
+        values: BTreeSet<Vec<u8>>,
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        let mut found = BTreeMap::from_iter(values.into_iter().map(|it| (it, Evidence::default())));
+        // The table to name for each value: the last one that made it ambiguous.
+        let mut blamed = BTreeMap::new();
+        for table in family {
+            for (source, schema) in table.rows() {
+                let Some(own) = table.history.encoded_by(schema, &target.columns) else { continue };
+                let has_that_key = locate(target, &table.history, schema).is_some();
+                let mut add = |value: &[u8], row| {
+                    let Some(evidence) = found.get_mut(value) else { return };
+                    let was_clear = evidence.is_erased().is_some();
+                    evidence.add(row, has_that_key);
+                    if was_clear && evidence.is_erased().is_none() {
+                        blamed.insert(value.to_vec(), (table, listed(&own)));
+                    }
+                };
+                let requested = table.with_requested(schema);
+                self.read_values((table, source), (&own, requested.as_ref()), request, &mut add)
+                    .await?;
+            }
+        }
+        if let Some((_, (table, key))) = blamed.iter().find(|it| found[it.0].is_erased().is_none())
+        {
+            return Err(table.ambiguity(&format!(
+                "under the primary key {key}, one row has had both an erased key and another one"
+            )));
+        }
+        found.retain(|_, evidence| evidence.is_erased() == Some(true));
+        Ok(found.into_keys().collect())
+    }
+
+    /// Passes the key of `own` in each row to `visit`, with what it has in that of `requested`.
+    async fn read_values(
+        &self,
+        (table, source): (&Covered, &Source),
+        (own, requested): (&Schema, Option<&Schema>),
+        request: &Request,
+        visit: &mut (dyn FnMut(&[u8], RowKey) + Send),
+    ) -> Result<(), Error> {
+        let names = requested.iter().flat_map(|it| &it.key_columns).chain(&own.key_columns);
+        let columns = Vec::from_iter(BTreeSet::from_iter(names.cloned()));
+        let Some(schema) = table.history.get(source.version()) else { return Ok(()) };
+        let encoder = KeyEncoder::new(own)?;
+        let mut each = |batch: &RecordBatch| {
+            let rows = request.classify(requested, batch)?;
+            encoder.encode_present_rows(batch, |row, value| visit(value, rows[row]))
+        };
+        self.read(table, (source, schema), &columns, &mut each).await
+    }
+}
+
+/// Returns a target for each key under which a family has rows or may need tombstones. Those that
+/// cannot take the requested keys have an empty list.
+fn unresolved(family: &[Covered], request: &Request) -> Result<Vec<ErasureTarget>, Error> {
+    let mut targets: Vec<ErasureTarget> = Vec::new();
+    for table in family {
+        let (history, versions) = (&table.history, table.sources.iter().map(Source::version));
+        let versions = BTreeSet::from_iter(versions);
+        let oldest = versions.first().copied().unwrap_or(history.present().version);
+        for entry in history.entries.iter().filter(|it| oldest <= it.version) {
+            let (schema, requested) = (&entry.schema, table.with_requested(&entry.schema));
+            if targets.iter().any(|it| locate(it, history, schema).is_some()) {
+                continue;
+            }
+            let is_key =
+                |it: &&Schema| it.key_fields().iter().all(|it| it.data_type.has_exact_equality());
+            let keyed = match (schema.key_columns.is_empty(), requested.as_ref().filter(is_key)) {
+                (false, _) => schema,
+                (true, Some(requested)) => requested,
+                (true, None) if versions.contains(&entry.version) => {
+                    return Err(table.ambiguity(
+                        "it has rows without a primary key that lack the columns of the erased key",
+                    ));
+                }
+                (true, None) => continue,
+            };
+            let columns = keyed.key_fields().into_iter().map(|it| history.identity(it)).collect();
+            let mut target = ErasureTarget::new(history.root, columns);
+            target.has_requested_columns =
+                requested.as_ref().is_some_and(|it| it.key_columns == keyed.key_columns);
+            target.keys = (!(target.has_requested_columns && request.fits(keyed))).then(Vec::new);
+            targets.push(target);
+        }
+    }
+    if let Some(table) = family.first().filter(|_| targets.is_empty()) {
+        // It has no rows, but is covered all the same.
+        let mut target = ErasureTarget::new(table.history.root, table.columns.clone());
+        target.keys = Some(Vec::new());
+        targets.push(target);
+    }
+    Ok(targets)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_of_another_key_is_erased_only_if_all_its_rows_are() {
+        use RowKey::{Erased, Other, Unknown};
+        let check = |under_that_key: &[RowKey], elsewhere: &[RowKey], expected| {
+            let mut evidence = Evidence::default();
+            under_that_key.iter().for_each(|row| evidence.add(*row, true));
+            elsewhere.iter().for_each(|row| evidence.add(*row, false));
+            assert_eq!(evidence.is_erased(), expected, "{under_that_key:?} {elsewhere:?}");
+        };
+        check(&[], &[Erased], Some(true));
+        check(&[Unknown], &[Erased], Some(true));
+        check(&[Unknown, Erased], &[Erased, Other], Some(true));
+        check(&[Other], &[Erased, Other], Some(false));
+        check(&[Other], &[Erased], None);
+        check(&[Other, Erased], &[Erased], None);
+        check(&[Unknown], &[Erased, Other], None);
+    }
+}
