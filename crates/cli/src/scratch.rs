@@ -1,5 +1,5 @@
 //! Private temporary directories for rows. No erasure reaches them, so those of a killed command
-//! are deleted by the next command that needs one.
+//! are deleted by the next command that needs one, and by `alluvium erase`.
 
 use std::fs::{self, DirEntry, File, Permissions};
 use std::io;
@@ -27,6 +27,13 @@ pub(crate) struct Scratch {
 impl Scratch {
     pub(crate) fn new() -> Result<Self, Failure> {
         Self::create().map_err(|error| Failure::io("create a temporary directory", &error))
+    }
+
+    /// Deletes the directories that this user's killed commands have left.
+    pub(crate) fn delete_abandoned() {
+        if let Err(error) = Self::create() {
+            tracing::warn!(%error, "could not look for abandoned temporary files");
+        }
     }
 
     pub(crate) fn join(&self, name: &str) -> PathBuf {

@@ -21,6 +21,7 @@ use crate::config::Settings;
 use crate::failure::Failure;
 use crate::output::{Format, Record, print_record, print_records};
 use crate::retry::{Backoff, with_retries};
+use crate::scratch::Scratch;
 use crate::terminal::{counted, note};
 
 const POLL_EVERY: Duration = Duration::from_millis(100);
@@ -107,6 +108,7 @@ async fn begin(
     let caller = caller(settings, Condition { expected_index: None });
     let caller = Some(caller_to(&in_session(caller, backend, command_ttl(settings)).await?));
     let request = v1::EraseRequest { caller, ..request };
+    Scratch::delete_abandoned();
     let send = || backend.write(request.clone(), Calls::erase, LakeClient::erase);
     with_retries(Backoff::STANDARD, true, send).await
 }

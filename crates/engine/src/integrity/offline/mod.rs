@@ -5,6 +5,8 @@
 //! only a failure to read is an error.
 
 use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 
 use alluvium_materialize::lance::{LanceBackend, table_name, verify_lance};
@@ -57,14 +59,21 @@ pub async fn verify_directory(config: &Config) -> Result<VerifyReport, Error> {
 pub async fn verify_directory_detailed(config: &Config) -> Result<DetailedVerifyReport, Error> {
     check_segment_bytes(config)?;
     let dir = DataDir::look(&config.data_dir, config.node_id)?;
-    let scratch = tempfile::tempdir();
-    let path = std::env::temp_dir();
-    let scratch = scratch.map_err(|source| Error::ScratchUnusable { path, source })?;
+    let scratch = scratch_directory()?;
     let segment_bytes = config.segment_bytes;
     let mut look = blocking(move || Verifier::at(dir, scratch, segment_bytes)).await?;
     look.verify_files(&buckets::shared(config)?, config.machine.lance().as_deref()).await?;
     // The temporary directory goes when nobody reads in it any more.
     Ok(blocking(move || look.end()).await)
+}
+
+/// Creates a private directory for a copy of the metadata, which has keys and statistics.
+fn scratch_directory() -> Result<TempDir, Error> {
+    let mut builder = tempfile::Builder::new();
+    builder.prefix("alluvium-verify-").permissions(Permissions::from_mode(0o700));
+    builder
+        .tempdir()
+        .map_err(|source| Error::ScratchUnusable { path: std::env::temp_dir(), source })
 }
 
 /// A verification under way. Invariant: `dir` holds the directory's lock until the end.

@@ -52,9 +52,7 @@ pub struct Recovered {
 pub async fn recover_directory(config: &Config, to: Option<&Path>) -> Result<Recovered, Error> {
     check_segment_bytes(config)?;
     let dir = DataDir::look(&config.data_dir, config.node_id)?;
-    let scratch = tempfile::tempdir();
-    let path = std::env::temp_dir();
-    let scratch = scratch.map_err(|source| Error::ScratchUnusable { path, source })?;
+    let scratch = scratch_directory()?;
     let segment_bytes = config.segment_bytes;
     let look = blocking(move || Verifier::at(dir, scratch, segment_bytes)).await?;
     let mut recovered = look.recovered()?;

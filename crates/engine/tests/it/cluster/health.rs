@@ -220,6 +220,8 @@ async fn corruption_without_a_copy_is_an_alarm_until_the_file_is_restored_or_dro
     flip_data_file(dir.path());
     assert_eq!(node.verify().await.expect("verifies").damage.len(), 1);
     node.drop_dataset(&caller(), "t").await.expect("drops");
+    assert_eq!(node.verify().await.expect("verifies").damage.len(), 1);
+    node.execute(&caller(), "PURGE TABLE t").await.expect("purges");
     until_healthy(&node).await;
     node.shutdown().await.expect("stops");
 }

@@ -1,0 +1,207 @@
+"""Erasure and `verify` reach every place that holds values of rows."""
+
+import http.client
+import json
+import re
+import subprocess
+from http.server import BaseHTTPRequestHandler
+from types import SimpleNamespace
+
+import psycopg
+import pytest
+from atomic_moto import ThreadedMotoServer
+from support import wait_for
+
+# isort: split
+from servers import Postgres
+
+SECRET = "kestrel-4471"
+PEOPLE = "CREATE TABLE people (id INT PRIMARY KEY, note TEXT)"
+FILL = f"INSERT INTO people SELECT value, CASE value WHEN 7 THEN '{SECRET}' END FROM range(3000)"
+LARGE = "SELECT id, note, repeat('x', 5000) FROM {} ORDER BY id"
+
+
+def files_with_secret(directory):
+    def has_it(path):
+        try:
+            return SECRET.encode() in path.read_bytes()
+        except (FileNotFoundError, IsADirectoryError):
+            return False
+
+    return [str(it.relative_to(directory)) for it in directory.rglob("*") if has_it(it)]
+
+
+def erase(node):
+    """Returns the receipt, and its file."""
+    receipt, path = node.cli("erase", "people", "--key", "7"), node.directory / "receipt.json"
+    path.write_text(json.dumps(receipt))
+    return receipt, path
+
+
+def test_an_erasure_revokes_the_held_cursors_of_its_tables_on_every_member(cluster):
+    first, other, _ = cluster("--heartbeat=400ms")
+    first.sql(PEOPLE, FILL, "CREATE TABLE ids (id INT)", "INSERT INTO ids VALUES (1), (2)")
+    first.sql("CREATE VIEW notes AS SELECT id, note FROM people")
+    with other.connect() as client:
+        client.execute(f"DECLARE large CURSOR WITH HOLD FOR {LARGE.format('notes')}")
+        client.execute("DECLARE small CURSOR WITH HOLD FOR SELECT note FROM people WHERE id = 7")
+        client.execute("DECLARE apart CURSOR WITH HOLD FOR SELECT id FROM ids ORDER BY id")
+        client.execute("MOVE 2 IN large")
+        assert files_with_secret(other.data / "spill")
+        erase(first)
+        assert files_with_secret(other.data) == []
+        for name in ("large", "small"):
+            with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match="erasure"):
+                client.execute(f"FETCH 10 FROM {name}")
+            client.execute(f"CLOSE {name}")
+        assert client.execute("FETCH ALL FROM apart").fetchall() == [(1,), (2,)]
+        client.execute("DECLARE later CURSOR WITH HOLD FOR SELECT count(*) FROM people")
+        assert client.execute("FETCH ALL FROM later").fetchall() == [(2999,)]
+
+
+def test_a_start_deletes_the_spill_files_of_a_killed_query(serve):
+    node = serve()
+    node.kill()
+    left = node.data / "spill" / "datafusion-left"
+    left.mkdir()
+    (left / "sorted").write_text(SECRET)
+    node.start()
+    assert files_with_secret(node.data) == []
+
+
+def test_an_erasure_removes_the_reason_for_which_a_connector_paused(serve, stack):
+    source, node = stack.enter_context(Postgres()), serve()
+    source.execute("CREATE TABLE people (id INT PRIMARY KEY, age TEXT)")
+    source.execute("INSERT INTO people VALUES (7, '41')")
+    flags = "--table", "people", "--follow", "--column", "age:int32"
+    node.cli("import", "people", *source.flags(), *flags)
+    source.execute(f"UPDATE people SET age = '{SECRET}'")
+    wait_for(lambda: SECRET in str(node.rows("SELECT * FROM system.connectors")))
+    receipt, path = erase(node)
+    assert receipt["unreached"] == [f"source {source.url} table people"]
+    assert files_with_secret(node.directory) == []
+    shown = [node.rows(f"SELECT * FROM system.{it}") for it in ("connectors", "jobs", "log")]
+    assert SECRET not in str(shown) + node.attempt("status").stdout
+    assert node.rows("SELECT state FROM system.connectors") == [("paused",)]
+    assert node.cli("erase", "verify", path)["problems"] == []
+
+
+@pytest.fixture
+def versioned(mock, stack):
+    """A versioned bucket with pages of two versions. It denies the requests that match `denied`."""
+    server = ThreadedMotoServer("127.0.0.1", 0, verbose=False)
+    server.start()
+    stack.callback(server.stop)
+    store = SimpleNamespace(denied="^$")
+
+    def forward(*request):
+        connection = http.client.HTTPConnection(*server.get_host_and_port())
+        connection.request(*request)
+        reply = connection.getresponse()
+        return reply.status, reply.getheaders(), reply.read()
+
+    class Proxy(BaseHTTPRequestHandler):
+        def log_message(self, *_):
+            pass
+
+        def respond(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            path = self.path + "&max-keys=2" * ("?versions=" in self.path)
+            code, headers, body = (
+                (403, [("Content-Length", "0")], b"")
+                if re.search(store.denied, f"{self.command} {path}")
+                else forward(self.command, path, body, self.headers)
+            )
+            self.send_response_only(code)
+            for header in headers:
+                self.send_header(*header)
+            self.end_headers()
+            self.wfile.write(body)
+
+    def old_files():
+        """Returns the keys of the data files that have a noncurrent version."""
+        versions = re.findall("<Version>(.*?)</Version>", store.get("versions"), re.DOTALL)
+        old = (re.search("<Key>(.*?)</Key>", it)[1] for it in versions if "Latest>false" in it)
+        return {it for it in old if it.endswith(".parquet") and "_delta_log" not in it}
+
+    for method in ("GET", "HEAD", "PUT", "POST", "DELETE"):
+        setattr(Proxy, f"do_{method}", Proxy.respond)
+    forward("POST", "/moto-api/reset")
+    assert forward("PUT", "/lake")[0] == 200
+    enabled = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+    assert forward("PUT", "/lake?versioning", enabled)[0] == 200
+    store.url, store.old_files, store.forward = mock(Proxy), old_files, forward
+    store.get = lambda query: forward("GET", f"/lake?{query}")[2].decode()
+    return store
+
+
+def fill_bucket(node, store):
+    node.cli("bucket", "add", "far", "s3://lake/a", "--endpoint", store.url, "--allow-http")
+    node.sql(f"{PEOPLE} WITH (bucket = 'far')", FILL)
+    node.cli("seal", "people")
+
+
+def test_an_erasure_deletes_old_versions_and_uploads_of_its_tables_only(serve, versioned):
+    node = serve()
+    fill_bucket(node, versioned)
+    (file,) = re.findall(r"<Key>([^<]*/0-\w+\.parquet)<", versioned.get("list-type=2"))
+    assert versioned.forward("POST", f"/lake/{file}?uploads")[0] == 200
+    node.sql("CREATE TABLE other (id INT) WITH (bucket = 'far')", "INSERT INTO other VALUES (1)")
+    node.cli("seal", "other")
+    node.sql("DROP TABLE other PURGE")
+    wait_for(lambda: len(versioned.old_files()), 1)
+    unrelated = versioned.old_files()
+    receipt, path = erase(node)
+    assert versioned.old_files() == unrelated
+    assert "<Upload>" not in versioned.get("uploads")
+    assert receipt["unreached"] == ["bucket far: old object versions of purged tables"]
+    assert node.cli("erase", "verify", path)["problems"] == []
+    assert node.rows("SELECT count(*) FROM people") == [(2999,)]
+
+
+def test_a_receipt_names_the_old_versions_that_the_store_keeps(serve, versioned):
+    node = serve()
+    fill_bucket(node, versioned)
+    versioned.denied = r"^GET .*\?version"
+    receipt, path = erase(node)
+    assert receipt["unreached"] == ["bucket far: old object versions could not be listed"]
+    assert node.cli("erase", "verify", path)["unreached"] == receipt["unreached"]
+
+    versioned.denied = "^DELETE .*versionId="
+    assert "have erased rows" in node.failure("erase", "verify", path)
+    assert erase(node)[0]["unreached"] == ["bucket far: old object versions could not be deleted"]
+
+    versioned.denied = "^$"
+    assert erase(node)[0]["unreached"] == []
+    assert versioned.old_files() == set()
+    assert node.cli("erase", "verify", path)["problems"] == []
+
+
+def lose_the_file_of_a_dropped_table(node):
+    node.sql(PEOPLE, FILL)
+    node.cli("seal", "people")
+    (file,) = (node.data / "buckets").rglob("0-*.parquet")
+    node.sql("DROP TABLE people")
+    assert node.cli("verify")["files"] == 1
+    file.unlink()
+
+
+def test_quick_verify_reads_a_dropped_table_until_it_is_purged(serve):
+    node = serve()
+    lose_the_file_of_a_dropped_table(node)
+    assert "people (dropped, not purged)" in node.failure("verify")
+    assert ("corruption", "table people") in node.alarms()
+    node.sql("PURGE TABLE people")
+    assert node.cli("verify")["damage"] == []
+    assert node.alarms() == set()
+
+
+def test_the_scrub_and_an_offline_verify_read_a_dropped_table(serve):
+    node = serve("--scrub-every=1s")
+    lose_the_file_of_a_dropped_table(node)
+    wait_for(lambda: ("corruption", "table people") in node.alarms())
+    node.kill()
+    words = [node.binary, "verify", "--data-dir", node.data]
+    ended = subprocess.run(words, capture_output=True, text=True, check=False, **node.options)
+    assert ended.returncode != 0
+    assert "people (dropped, not purged)" in ended.stdout + ended.stderr
