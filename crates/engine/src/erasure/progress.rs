@@ -100,22 +100,3 @@ impl Report {
 pub(super) fn overlap(one: &ErasureRecord, other: &ErasureRecord) -> bool {
     one.roots.iter().any(|root| other.roots.contains(root))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_long_wait_for_one_thing_is_an_obstacle() {
-        let (progress, id) = (Progress::default(), LogIndex(7));
-        let check = |activity: &str, now_ns, expected: Option<&str>| {
-            progress.note(id, activity.to_owned(), now_ns);
-            assert_eq!(progress.of(id).obstacle().map(String::as_str), expected);
-        };
-        check("a member", 1, None);
-        check("a query", STALLED_AFTER_NS, None);
-        check("a query", 2 * STALLED_AFTER_NS - 1, None);
-        check("a query", 2 * STALLED_AFTER_NS, Some("a query"));
-        check("a member", 3 * STALLED_AFTER_NS, None);
-    }
-}

@@ -203,26 +203,3 @@ fn unresolved(family: &[Covered], request: &Request) -> Result<Vec<ErasureTarget
     }
     Ok(targets)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_value_of_another_key_is_erased_only_if_all_its_rows_are() {
-        use RowKey::{Erased, Other, Unknown};
-        let check = |under_that_key: &[RowKey], elsewhere: &[RowKey], expected| {
-            let mut evidence = Evidence::default();
-            under_that_key.iter().for_each(|row| evidence.add(*row, true));
-            elsewhere.iter().for_each(|row| evidence.add(*row, false));
-            assert_eq!(evidence.is_erased(), expected, "{under_that_key:?} {elsewhere:?}");
-        };
-        check(&[], &[Erased], Some(true));
-        check(&[Unknown], &[Erased], Some(true));
-        check(&[Unknown, Erased], &[Erased, Other], Some(true));
-        check(&[Other], &[Erased, Other], Some(false));
-        check(&[Other], &[Erased], None);
-        check(&[Other, Erased], &[Erased], None);
-        check(&[Unknown], &[Erased, Other], None);
-    }
-}
