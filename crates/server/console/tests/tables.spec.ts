@@ -89,7 +89,14 @@ test("a table is cloned and undropped, a branch is merged, and a key is erased",
   await expect(page.getByRole("row").filter({ hasText: "cake" }).last()).toContainText(/insert\s*cake\s*7/);
 
   await ui.open(1, "tables?name=stock");
-  await ui.ask(page, "Erase", { "Key column item": "cake", "Type stock": "stock" });
+  await page.getByRole("button", { name: "Erase", exact: true }).click();
+  const covered = ui.dialog.getByRole("group", { name: "What would be erased" }).locator("tbody tr");
+  await ui.dialog.getByLabel("Key column item").fill("scone");
+  await expect(covered).toHaveText([/stock\s*main\s*0\s*0/, /trial\s*main\s*0\s*0/]);
+  await ui.dialog.getByLabel("Key column item").fill("cake");
+  await expect(covered).toHaveText([/stock\s*main\s*1\s*2/, /trial\s*main\s*1\s*1/]);
+  await ui.inspect("erasure-preview");
+  await ui.submit({ "Type stock": "stock" });
   await ui.expectDone(/Erasure \d+ has begun/);
   const erasure = ui.row("Erasures", /^\d+$/);
   await expect(erasure).toContainText("stock");

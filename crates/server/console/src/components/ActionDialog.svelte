@@ -1,7 +1,8 @@
 <!-- Explains an action, takes its fields and its confirmation, and runs it. -->
 <script lang="ts">
-  import { type Action, actions } from "../lib/actions.svelte";
+  import { type Action, type Values, actions } from "../lib/actions.svelte";
   import { Failure } from "../lib/api";
+  import ActionPreview from "./ActionPreview.svelte";
   import Problem from "./Problem.svelte";
 
   const { action }: { action: Action } = $props();
@@ -12,13 +13,25 @@
   let running = $state(false);
   let failure = $state.raw<Failure>();
   let token = $state<string>();
+  let previewed = $state.raw<Values>();
+
+  function valuesOf(element: HTMLFormElement): Values {
+    const form = new FormData(element);
+    return (name) => String(form.get(name) ?? "").trim();
+  }
+
+  function updatePreview(event: Event & { currentTarget: HTMLFormElement }): void {
+    const [values, fields] = [valuesOf(event.currentTarget), action.fields ?? []];
+    if (fields.every(({ name }) => values(name) === previewed?.(name))) return;
+    previewed = fields.every(({ name, optional }) => optional || values(name) !== "") ? values : undefined;
+  }
 
   async function submit(event: SubmitEvent & { currentTarget: HTMLFormElement }): Promise<void> {
     event.preventDefault();
-    const form = new FormData(event.currentTarget);
+    const values = valuesOf(event.currentTarget);
     [running, failure] = [true, undefined];
     try {
-      const outcome = await action.run((name) => String(form.get(name) ?? "").trim());
+      const outcome = await action.run(values);
       actions.done += 1;
       if (typeof outcome === "string") {
         actions.message = outcome;
@@ -50,7 +63,7 @@
       <div class="controls"><button class="primary">Done</button></div>
     </form>
   {:else}
-    <form onsubmit={submit}>
+    <form onsubmit={submit} oninput={updatePreview}>
       <p>{action.explanation}</p>
       {#if action.quorum}
         <p class="banner plain"><b>Now</b> {action.quorum.before.text}</p>
@@ -75,6 +88,7 @@
           </label>
         {/if}
       {/each}
+      {#if action.preview && previewed}<ActionPreview preview={action.preview} values={previewed} />{/if}
       {#if action.typedName !== undefined}
         <label>
           <span>Type <code>{action.typedName}</code> to confirm</span>

@@ -16,6 +16,14 @@ export interface Field {
 /** The text of each field; a checked box is `on`. */
 export type Values = (name: string) => string;
 
+/** A table of what an action would do. It is shown once all fields are filled in. */
+export interface Preview {
+  label: string;
+  /** A name that starts with `#` is numeric. */
+  columns: string[];
+  load: (values: Values, signal: AbortSignal) => Promise<string[][]>;
+}
+
 export interface Action {
   title: string;
   explanation: string;
@@ -24,6 +32,7 @@ export interface Action {
   /** The quorum before and after. */
   quorum?: { before: Statement; after: Statement };
   fields?: Field[];
+  preview?: Preview;
   /** The name that must be typed first, for an action that cannot be undone. */
   typedName?: string;
   /** Returns what was done, or a token, which is shown once. */

@@ -1,8 +1,9 @@
 // Clones, branches, dropped tables and erasures.
 
-import type { Action } from "./actions.svelte";
+import type { Action, Values } from "./actions.svelte";
 import { caller, identifier, lake, runSql } from "./api";
-import { href } from "./route.svelte";
+import { count } from "./format";
+import { MAIN, href } from "./route.svelte";
 
 /** An action that is one statement without fields. */
 function statement(sql: string, done: string, dialog: Omit<Action, "run">): Action {
@@ -86,16 +87,29 @@ export function purge(name: string): Action {
 }
 
 export function erase(name: string, columns: string[]): Action {
+  const keys = (values: Values): { values: string[] }[] => [{ values: columns.map((_, at) => values(`key${at}`)) }];
   return {
     title: `Erase a key from ${name}`,
     explanation:
       "Removes its rows from all history and all files, on main and every branch, also in clones and dropped tables. Backups keep them. This cannot be undone.",
     verb: "Erase",
     fields: columns.map((column, at) => ({ name: `key${at}`, label: `Key column ${column}` })),
+    preview: {
+      label: "What would be erased",
+      columns: ["Table", "Branch", "#Rows now", "#Versions in history"],
+      async load(values, signal) {
+        const { tables } = await lake.previewErasure({ name, keys: keys(values) }, { signal });
+        return tables.map((it) => [
+          it.dropped ? `${it.table} (dropped)` : it.table,
+          it.branch ?? MAIN,
+          count(it.rows),
+          count(it.versions),
+        ]);
+      },
+    },
     typedName: name,
     async run(values) {
-      const keys = [{ values: columns.map((_, at) => values(`key${at}`)) }];
-      const { id } = await lake.erase({ caller, name, keys });
+      const { id } = await lake.erase({ caller, name, keys: keys(values) });
       location.hash = href("tables");
       return `Erasure ${id} has begun.`;
     },
