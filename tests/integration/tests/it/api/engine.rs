@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_engine::backup::{Backup, Created};
-use alluvium_engine::erasure::{Erasure, ReplacedFile};
+use alluvium_engine::erasure::{ErasedTable, Erasure, ReplacedFile};
 use alluvium_engine::health::{Alarm, AlarmKind, Health, Notice};
 use alluvium_engine::search::{Mode, Search};
 use alluvium_engine::{
@@ -151,6 +151,7 @@ readable_fields! {
         problems: Vec<String>, unreached: Vec<String>,
     }
     ReplacedFile { object: String, blake3: String, rows: u64 }
+    ErasedTable { table: String, branch: Option<String>, is_dropped: bool, rows: u64, versions: u64 }
 }
 
 enums! {
@@ -317,6 +318,7 @@ async_functions! {
     Node::transfer_leader(&Node, u64) -> Result<(), Error>;
     Node::reinstall(&Node) -> Result<(), Error>;
     Node::erase(&Node, &Caller, &str, TombstoneKeys) -> Result<Erasure, Error>;
+    Node::preview_erasure(&Node, &str, TombstoneKeys) -> Result<Vec<ErasedTable>, Error>;
     Node::erasure(&Node, LogIndex) -> Result<Erasure, Error>;
     Node::verify_erasure(&Node, &Caller, LogIndex) -> Result<Erasure, Error>;
     Node::on_branch(&Node, &str) -> Result<Node, Error>;
