@@ -187,3 +187,14 @@ def test_another_database_gets_a_warning_or_is_refused(shared, serve):
     assert (accepted.stdout, accepted.stderr) == ("shop\n", "")
     for other in ["scratch", "alluvium", "postgres"]:
         assert f'database "{other}" does not exist' in connect(strict, other).stderr
+
+
+def test_a_change_of_a_table_reads_the_day_first(node):
+    with node.connect(options=DMY) as db:
+        db.execute("CREATE TABLE t (id int, a text DEFAULT '03/04/2024', b text)")
+        db.execute("INSERT INTO t (id, b) VALUES (1, '03/04/2024')")
+        db.execute("ALTER TABLE t ALTER a TYPE date USING a::date, ALTER b TYPE date USING b::date")
+        db.execute("ALTER TABLE t ADD c date DEFAULT '03/04/2024'")
+    with node.connect() as db:
+        db.execute(f"INSERT INTO t (id, b) VALUES (2, '{APRIL}')")
+        assert texts(db, "SELECT a, b, c FROM t") == [APRIL] * 6

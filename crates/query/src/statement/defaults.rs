@@ -222,6 +222,10 @@ pub(super) fn retyped(
     let (dialect, text) = Dialect::of_stored(stored);
     let old = parse_predicate(text)?.expr;
     let mut value = old.clone();
+    if from.is_string() {
+        // Text becomes a date as the values of the column do.
+        rewrite_constant(&mut value, holds_dates(to), scope.mode.style.date_order);
+    }
     add_offset(&mut value, from, "UTC");
     let mut inner = &value;
     while let Expr::Nested(nested) = inner {
