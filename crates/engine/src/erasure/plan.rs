@@ -102,7 +102,7 @@ impl Eraser {
         (tables, request): (&[Covered], &Request),
         targets: Vec<ErasureTarget>,
     ) -> Result<ErasureChange, Error> {
-        let (view, dataset, salt) = (self.cx.view(), named.record.dataset, random_bytes());
+        let (dataset, salt) = (named.record.dataset, random_bytes());
         let newest = ErasureChange::BeginWithTargets { dataset, salt, seen, targets };
         if self.proposer.can_erase_across_keys().await? {
             return Ok(newest);
@@ -113,10 +113,11 @@ impl Eraser {
             }
         }
         let roots = Vec::from_iter(BTreeSet::from_iter(tables.iter().map(|it| it.history.root)));
+        let is_readable = self.proposer.can_erase_across_renames().await?;
+        let view = self.cx.view();
         let has_roots =
             |scope| catalog::erasure_roots(view, &named.record, scope).map(|found| found == roots);
         let across_renames = ErasureChange::BeginAcrossRenames { dataset, salt };
-        let is_readable = self.proposer.can_erase_across_renames().await?;
         Ok(match (has_roots(ErasureScope::AcrossRenames)?, has_roots(ErasureScope::PresentName)?) {
             (true, _) if is_readable => across_renames,
             (_, true) => ErasureChange::Begin { dataset, salt },
@@ -137,10 +138,10 @@ impl Eraser {
         table: &Covered,
         erased: &ErasedKeys,
     ) -> Result<ErasedTable, Error> {
-        let (view, dataset, history) = (self.cx.view(), table.record.dataset, &table.history);
+        let (dataset, history) = (table.record.dataset, &table.history);
         let mut deleted_at = BTreeMap::new();
         if let Some(present) = erased.select(history, &history.present().schema) {
-            for (index, block) in catalog::tombstones(view, dataset, LogIndex::MAX)? {
+            for (index, block) in catalog::tombstones(self.cx.view(), dataset, LogIndex::MAX)? {
                 let keys = block.iter().filter(|key| present.matches(key));
                 deleted_at.extend(keys.map(|key| (key.to_vec(), index)));
             }
