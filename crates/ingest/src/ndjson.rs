@@ -1,7 +1,7 @@
 //! JSON objects as batches. At most one batch is in memory.
 
 use alluvium_rows::omitted;
-use alluvium_types::{Field, Schema};
+use alluvium_types::Schema;
 use arrow::array::RecordBatch;
 use arrow::buffer::BooleanBuffer;
 

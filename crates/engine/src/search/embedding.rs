@@ -91,7 +91,7 @@ impl Embed {
         let name = columns::text_column(batch.schema_ref(), Some(&self.text_column), |_| false)?;
         if batch.column_by_name(&alluvium_rows::omitted::mask_name(name)).is_some() {
             // The default would be stored without its vector.
-            return Err(alluvium_rows::Error::Missing { column: name.to_string() }.into());
+            return Err(alluvium_rows::Error::Missing { column: name.to_owned() }.into());
         }
         let texts = arrow::compute::cast(&batch[name], &DataType::Utf8);
         Ok(texts.map_err(alluvium_rows::Error::from)?.as_string::<i32>().clone())

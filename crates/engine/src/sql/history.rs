@@ -58,7 +58,7 @@ impl SqlExecutor {
             return Err(STALE);
         }
         let arrow = alluvium_rows::to_arrow(&target.schema);
-        let then = alluvium_state_machine::catalog::definition(self.cx.view(), schema.0, *at)?;
+        let then = catalog::definition(self.cx.view(), schema.0, *at)?;
         if then.is_some_and(|then| then.schema.has_key_of(&target.schema)) {
             loader.keep_keys();
         }
