@@ -111,7 +111,7 @@ impl Eraser {
             self.inventory.await_all_files(self.cx.applied(), false).await?;
             for table in plan.tables.iter().filter(|it| !it.record.schema_version.is_provisional())
             {
-                found.push(self.count(table, &plan.erased).await?);
+                found.push(self.count(table, &plan.erased, plan.seen).await?);
             }
             found.sort_by_key(|it| (it.branch.clone(), it.table.clone(), it.is_dropped));
             Ok(found)

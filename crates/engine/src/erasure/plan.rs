@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use alluvium_materialize::row_indexes;
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::catalog::{self, ErasedKeys, ErasureScope};
-use alluvium_state_machine::record::{FileContent, FileRecord};
 use alluvium_types::{Command, ErasureChange, ErasureTarget, LogIndex};
 use arrow::array::RecordBatch;
 
@@ -47,6 +46,7 @@ pub(super) struct Plan {
     pub(super) request: Request,
     pub(super) tables: Vec<Covered>,
     pub(super) erased: ErasedKeys,
+    pub(super) seen: LogIndex,
 }
 
 impl Eraser {
@@ -82,7 +82,10 @@ impl Eraser {
             Box::pin(self.check_key_values(table, &request)).await?;
             // No tombstone could hide the rows from the writes that copy them.
             let is_keyless = table.history.present().schema.key_columns.is_empty();
-            if is_keyless && !table.record.dropped && 0 < self.count(table, &erased).await?.rows {
+            if is_keyless
+                && !table.record.dropped
+                && 0 < self.count(table, &erased, seen).await?.rows
+            {
                 return Err(table.refusal(
                     "it has no primary key; delete the rows there first, or give it a key",
                 ));
@@ -91,7 +94,7 @@ impl Eraser {
         let change = self.first_step((&named, seen), (&tables, &request), targets).await?;
         let command = Command::Erasure(change);
         self.proposer.check_format(&command).await?;
-        Ok(Plan { command, request, tables, erased })
+        Ok(Plan { command, request, tables, erased, seen })
     }
 
     /// Returns the command that begins an erasure. During an upgrade an older one will do if it has
@@ -132,29 +135,30 @@ impl Eraser {
         Ok(!catalog::tombstone_page(self.cx.view(), table.record.dataset, range)?.is_empty())
     }
 
-    /// Counts the rows that a table would lose.
+    /// Counts the rows that a table would lose. Its sources were listed after `seen`, so that no
+    /// compaction has removed a tombstone that they need.
     pub(super) async fn count(
         &self,
         table: &Covered,
         erased: &ErasedKeys,
+        seen: LogIndex,
     ) -> Result<ErasedTable, Error> {
         let (dataset, history) = (table.record.dataset, &table.history);
         let mut deleted_at = BTreeMap::new();
         if let Some(present) = erased.select(history, &history.present().schema) {
-            for (index, block) in catalog::tombstones(self.cx.view(), dataset, LogIndex::MAX)? {
+            for (index, block) in catalog::tombstones(self.cx.view(), dataset, seen)? {
                 let keys = block.iter().filter(|key| present.matches(key));
                 deleted_at.extend(keys.map(|key| (key.to_vec(), index)));
             }
         }
         // By index and key. A compaction copies rows, so the highest count in one source is theirs.
         let (mut versions, mut rows) = (BTreeMap::new(), BTreeMap::new());
-        let truncated = self.truncated_deltas(table)?;
         for (source, schema) in table.rows() {
             let Some(selector) = erased.select(history, schema) else { continue };
             let (is_live, folded_to) = match source {
                 Source::File(file) if !may_have(file, &selector) => continue,
                 Source::File(file) => (file.is_live(), file.folded_to),
-                Source::Delta(index, _) => (truncated < *index, *index),
+                Source::Delta { index, is_live, .. } => (*is_live, *index),
             };
             let encoder = KeyEncoder::new(&selector.schema)?;
             let mut found = BTreeMap::<(LogIndex, Vec<u8>), u64>::new();
@@ -184,21 +188,6 @@ impl Eraser {
             rows: rows.values().sum(),
             versions: versions.values().sum(),
         })
-    }
-
-    /// Returns the index up to which the unsealed rows of a table were truncated.
-    fn truncated_deltas(&self, table: &Covered) -> Result<LogIndex, Error> {
-        let files = catalog::files(self.cx.view(), table.record.dataset, LogIndex::MAX)?;
-        let last = |file: &FileRecord| match file.content {
-            FileContent::Seal { last, .. } if file.is_truncated_plan() => Some(last),
-            FileContent::Seal { .. }
-            | FileContent::Compaction { .. }
-            | FileContent::Load { .. }
-            | FileContent::Shared { .. }
-            | FileContent::Erasure { .. }
-            | FileContent::Slice(_) => None,
-        };
-        Ok(files.iter().filter_map(last).max().unwrap_or(LogIndex(0)))
     }
 }
 

@@ -3,7 +3,7 @@
 use alluvium_materialize::{KeyBounds, read_delta, scan_file};
 use alluvium_state_machine::View;
 use alluvium_state_machine::catalog::{self, RowSelector};
-use alluvium_state_machine::record::{DeltaRecord, FileRecord, FileState};
+use alluvium_state_machine::record::{DeltaRecord, FileContent, FileRecord, FileState};
 use alluvium_types::{DatasetKey, LogIndex, Rejection, Schema, SchemaVersion};
 use arrow::array::RecordBatch;
 
@@ -19,23 +19,41 @@ pub(super) type Visit<'a> =
 pub(super) enum Source {
     File(FileRecord),
     /// Unsealed rows.
-    Delta(LogIndex, DeltaRecord),
+    Delta {
+        index: LogIndex,
+        delta: DeltaRecord,
+        /// Whether no truncation has removed them.
+        is_live: bool,
+    },
 }
 
 impl Source {
     pub(super) fn all(view: &dyn View, table: DatasetKey) -> Result<Vec<Self>, Error> {
-        // The deltas first: those of a seal in between are then listed twice, and never missed.
-        let deltas = catalog::deltas(view, table, LogIndex::MAX)?.into_iter();
+        // The deltas first, so that a seal in between hides no row.
+        let deltas = catalog::deltas(view, table, LogIndex::MAX)?;
         let mut files = catalog::files(view, table, LogIndex::MAX)?;
+        let mut sources = Vec::new();
+        let seals = Vec::from_iter(
+            files.iter().filter(|it| matches!(it.content, FileContent::Seal { .. })),
+        );
+        for (index, delta) in deltas {
+            let seal = seals.iter().rfind(|it| {
+                matches!(it.content, FileContent::Seal { first, last } if first <= index && index <= last)
+            });
+            if seal.is_none_or(|it| it.state == FileState::Planned) {
+                let is_live = seal.is_none_or(|it| !it.is_truncated_plan());
+                sources.push(Self::Delta { index, delta, is_live });
+            }
+        }
         files.retain(|it| matches!(it.state, FileState::Live(_) | FileState::Replaced { .. }));
-        let deltas = deltas.map(|(index, delta)| Self::Delta(index, delta));
-        Ok(deltas.chain(files.into_iter().map(Self::File)).collect())
+        sources.extend(files.into_iter().map(Self::File));
+        Ok(sources)
     }
 
     pub(super) fn version(&self) -> SchemaVersion {
         match self {
             Self::File(file) => file.schema_version,
-            Self::Delta(_, delta) => delta.schema_version,
+            Self::Delta { delta, .. } => delta.schema_version,
         }
     }
 
@@ -43,7 +61,7 @@ impl Source {
     pub(super) fn may_have_null(&self, keyed: &Schema) -> bool {
         let stats = match self {
             Self::File(file) => file.attested().map_or(&[][..], |it| &it.stats[..]),
-            Self::Delta(..) => &[],
+            Self::Delta { .. } => &[],
         };
         keyed.key_fields().iter().any(|field| {
             field.nullable && !stats.iter().any(|it| it.field == field.id && it.null_count == 0)
@@ -79,7 +97,7 @@ impl Eraser {
         let context = self.inventory.file_context(dataset)?;
         let read = match source {
             Source::File(file) => Box::pin(scan_file(&context, file, columns, visit)).await,
-            Source::Delta(index, delta) => {
+            Source::Delta { index, delta, .. } => {
                 tokio::task::yield_now().await;
                 read_delta(context.log.as_ref(), delta, *index, schema)
                     .and_then(|batches| Ok(batches.iter().try_for_each(visit)?))
