@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use alluvium_proto::peer::v1::JoinRequest;
 use alluvium_proto::peer::v1::door_client::DoorClient;
+use alluvium_types::codec::FORMAT_VERSION;
 use futures::future::join;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -21,12 +22,21 @@ const FIRST: Release = Release {
     commit: "63615a1",
     newer: &["sql", "ALTER TABLE types SET (auto_compact = false)"],
     needed_format: 8,
+    unreported: &[],
 };
 /// Its samples have a dropped table, whose grace period ends in December 2036.
 const SECOND: Release = Release {
     commit: "356b83f5",
     newer: &["sql", "CREATE SCHEMA on_branch", "--branch", "draft"],
     needed_format: 14,
+    unreported: &[("files", 1), ("rows", 1)],
+};
+/// Its reports have only the fields that describe the stored state. They are not its own output.
+const THIRD: Release = Release {
+    commit: "9db9ac46",
+    newer: &["sql", "CREATE INDEX ids ON sales.orders (id); DROP INDEX sales.ids"],
+    needed_format: 15,
+    unreported: &[],
 };
 
 struct Release {
@@ -34,6 +44,8 @@ struct Release {
     /// A command that the release cannot apply. It changes none of the expected results.
     newer: &'static [&'static str],
     needed_format: u16,
+    /// What its dropped table adds to the counts of its reports: it did not verify such tables.
+    unreported: &'static [(&'static str, u64)],
 }
 
 impl Release {
@@ -58,7 +70,11 @@ impl Release {
             let verified = Ran::of(program(root.path()).args(verify).output().expect("it starts"));
             let verified = verified.json();
             for (field, value) in report.as_object().expect("a report") {
-                assert_eq!(&verified[field], value, "{field} of {directory}");
+                let expected = match self.unreported.iter().find(|it| it.0 == field.as_str()) {
+                    Some((_, more)) => json!(value.as_u64().expect("a count") + more),
+                    None => value.clone(),
+                };
+                assert_eq!(verified[field], expected, "{field} of {directory}");
             }
         }
         root
@@ -75,6 +91,19 @@ impl Release {
         let server = Server::start(root.path(), "single", &[]);
         server.check_results(&expected);
         server.check_integrity();
+    }
+
+    /// Restores the backup, and checks it and the results in the file of the release's dialect.
+    async fn check_backup(&self, dialect: &str) {
+        let root = self.unpack("backup.tar.gz");
+        let restore = ["backup", "restore", "backup", "--data-dir", "restored"];
+        Ran::of(program(root.path()).args(restore).output().expect("it starts")).ok();
+        let server = Server::start(root.path(), "restored", &["--postgres", "127.0.0.1:0"]);
+        server.check_results(&self.expected("expected.json"));
+        server.check_integrity();
+        let dialect = self.expected(dialect);
+        server.check_results(&dialect);
+        server.check_postgres_types(&dialect).await;
     }
 
     /// Starts two members and calls `without_third`, then starts the third and calls `with_all`.
@@ -95,8 +124,10 @@ impl Release {
         }
         without_third(&servers);
         servers.push(start(3));
-        let raised = "SELECT count(*) AS n FROM system.jobs WHERE progress = 'cluster format 14'";
-        while servers[0].sql(raised).json()["rows"] != json!([{"n": 1}]) {}
+        let raised = format!(
+            "SELECT count(*) AS n FROM system.jobs WHERE progress = 'cluster format {FORMAT_VERSION}'"
+        );
+        while servers[0].sql(&raised).json()["rows"] != json!([{"n": 1}]) {}
         servers[2].run(self.newer).ok();
         servers[2].check_results(&self.expected("expected-cluster.json"));
         with_all();
@@ -208,6 +239,18 @@ fn check_format_9_is_refused(servers: &[Server<'_>]) {
     servers[1].sql("DROP TABLE during_upgrade").ok();
 }
 
+/// The private segment of the full-text index needs it, and the silent member may not read it.
+fn check_lance_manifest_format_2_waits(servers: &[Server<'_>]) {
+    let has_row = |query: &str| servers[0].sql(query).json()["rows"] != json!([]);
+    eventually(|| {
+        let is_idle = has_row(
+            "SELECT 1 FROM system.jobs WHERE name = 'index' AND progress = '3 indexes' AND runs > 4",
+        );
+        is_idle.then_some(()).ok_or_else(|| "the index job has not run".to_owned())
+    });
+    assert!(has_row("SELECT 1 FROM system.indexes WHERE name = 'words' AND segments = 0"));
+}
+
 fn check_older_binary_cannot_join() {
     let older =
         JoinRequest { protocol: 1, address: "127.0.0.1:1".to_owned(), ..JoinRequest::default() };
@@ -236,7 +279,7 @@ fn a_single_node_of_the_second_release_opens_and_answers_before_and_after_its_fo
 
 #[test]
 fn a_cluster_of_the_second_release_takes_newer_commands_once_every_member_has_reported() {
-    SECOND.check_cluster(|_| {}, || {});
+    SECOND.check_cluster(check_lance_manifest_format_2_waits, || {});
 }
 
 #[test]
@@ -263,13 +306,20 @@ fn lance_readers_keep_the_full_text_segments_of_the_second_release() {
 
 #[tokio::test]
 async fn a_backup_of_the_second_release_restores_and_its_dialect_is_unchanged() {
-    let root = SECOND.unpack("backup.tar.gz");
-    let restore = ["backup", "restore", "backup", "--data-dir", "restored"];
-    Ran::of(program(root.path()).args(restore).output().expect("it starts")).ok();
-    let server = Server::start(root.path(), "restored", &["--postgres", "127.0.0.1:0"]);
-    server.check_results(&SECOND.expected("expected.json"));
-    server.check_integrity();
-    let dialect = SECOND.expected("dialect.json");
-    server.check_results(&dialect);
-    server.check_postgres_types(&dialect).await;
+    SECOND.check_backup("dialect.json").await;
+}
+
+#[test]
+fn a_single_node_of_the_third_release_opens_and_answers_before_and_after_its_format_is_raised() {
+    THIRD.check_single();
+}
+
+#[test]
+fn a_cluster_of_the_third_release_takes_newer_commands_once_every_member_has_reported() {
+    THIRD.check_cluster(|_| {}, || {});
+}
+
+#[tokio::test]
+async fn a_backup_of_the_third_release_restores_and_its_dialect_is_unchanged() {
+    THIRD.check_backup("dialect-postgresql.json").await;
 }
