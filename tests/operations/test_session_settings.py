@@ -106,7 +106,8 @@ def test_every_expression_reads_the_day_first(node):
             "CASE d WHEN '03/04/2024' THEN true END",
             "d = (SELECT max(x) FROM (SELECT d - 99 AS x FROM t UNION SELECT '03/04/2024') u)",
             "d IN (SELECT * FROM generate_series('03/04/2024'::date, '03/04/2024', '1 day'))",
-            "array_position(ARRAY[d], '03/04/2024') = 1",
+            "ARRAY[d] @> '{03/04/2024}'",
+            "d = s",
             "age(at, '03/04/2024') = INTERVAL '0 days'",
             "s = '03/04/2024'",
         ]:
@@ -165,7 +166,8 @@ def test_extra_float_digits_rounds_the_text_of_floats(node):
         db.execute("SET extra_float_digits = 0")
         with db.cursor().copy("COPY t TO STDOUT") as copy:
             assert b"".join(copy) == b"12345.6789012346\t1.23457\n"
-        assert texts(db, "SELECT to_json(x) FROM t") == ["12345.6789012346"]
+        nested = texts(db, "SELECT to_json(x), ROW(x, r)::text FROM t")
+        assert nested == ["12345.6789012346", "(12345.6789012346,1.23457)"]
         special = "SELECT 'NaN'::float8, '-inf'::float8, 0::float8, 1e-5::float8"
         assert texts(db, special) == ["NaN", "-Infinity", "0", "1e-05"]
         for digits in [-16, 4]:

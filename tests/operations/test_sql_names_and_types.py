@@ -1,5 +1,7 @@
 """Comparisons of times with numbers, index names, and the table names of FOR UPDATE."""
 
+from urllib.request import ProxyHandler, Request, build_opener
+
 import psycopg
 import pytest
 from support import Server
@@ -57,6 +59,7 @@ def test_a_time_is_not_compared_with_a_number(db, dialect, kind, value):
         "x NOT IN (1, 2)",
         "x BETWEEN 0 AND 20200101",
         "CASE x WHEN 1 THEN false ELSE true END",
+        "x <= CASE WHEN n = 1 THEN 20200101 ELSE x END",
         "x IS DISTINCT FROM 1",
         "x <> ALL (ARRAY[1, 2])",
         "x = ANY (ns)",
@@ -73,6 +76,7 @@ def test_a_time_is_not_compared_with_a_number(db, dialect, kind, value):
         "SELECT 1 FROM times a JOIN times b ON a.x = b.n",
         "SELECT 1 FROM times JOIN (SELECT 1 AS x) b USING (x)",
         "SELECT x FROM times INTERSECT SELECT n FROM times",
+        "SELECT x FROM times UNION SELECT n FROM times",
         "SELECT n FROM times WHERE n = 1 AND x > 0",
         "UPDATE times SET xs = NULL WHERE n = 1 AND x > 0",
         "CREATE VIEW recent AS SELECT n FROM times WHERE x > 0",
@@ -132,7 +136,8 @@ def test_names_stay_unique_in_a_schema(db):
 def test_released_clients_need_no_schema(node, db):
     for schema in ["live", "trial"]:
         db.execute(f"CREATE INDEX i ON {schema}.t (a)")
-    node.cli("index", "drop", "trial.t", "i")
+    request = Request(f"{node.url}/vectors/lance/index/trial.t?index=i", method="DELETE")
+    build_opener(ProxyHandler({})).open(request).close()
     assert indexes(db) == ["live.i"]
     db.execute("REINDEX INDEX i")
     db.execute("ALTER SYSTEM SET dialect = 'alluvium'")

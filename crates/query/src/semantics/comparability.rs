@@ -7,7 +7,7 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::Expr;
 
-use super::operand::Scope;
+use super::operand::{Operand, Scope};
 use super::rewrite::type_of;
 use crate::error::Error;
 use crate::functions::QUALIFIER;
@@ -31,6 +31,18 @@ impl Scope<'_> {
 
 /// Checks the types of values that are compared with one another.
 pub(super) fn check<'a>(types: impl IntoIterator<Item = &'a DataType>) -> PlanResult<()> {
+    refuse_mixed(types, ("42883", "comparing"))
+}
+
+/// Checks the results of a `CASE`, or a column of a union. A number would become a date there.
+pub(super) fn check_alternatives(values: &[Operand<'_>]) -> PlanResult<()> {
+    refuse_mixed(values.iter().map(|it| &it.data_type), ("42804", "mixing"))
+}
+
+fn refuse_mixed<'a>(
+    types: impl IntoIterator<Item = &'a DataType>,
+    fault @ (sqlstate, verb): (&'static str, &str),
+) -> PlanResult<()> {
     let types = Vec::from_iter(types.into_iter().map(innermost));
     let time = types.iter().find(|it| it.is_temporal());
     if let Some(time) = time.filter(|_| types.iter().any(|it| it.is_numeric())) {
@@ -41,8 +53,8 @@ pub(super) fn check<'a>(types: impl IntoIterator<Item = &'a DataType>) -> PlanRe
             _ => ("an interval", "1 day"),
         };
         let message =
-            format!("comparing {name} with a number is not allowed; use quotes, as in '{example}'");
-        return Err(Error::refused("42883", message).into());
+            format!("{verb} {name} with a number is not allowed; use quotes, as in '{example}'");
+        return Err(Error::refused(sqlstate, message).into());
     }
     let rows = Vec::from_iter(
         types.iter().filter_map(|it| if let DataType::Struct(row) = it { Some(row) } else { None }),
@@ -53,7 +65,7 @@ pub(super) fn check<'a>(types: impl IntoIterator<Item = &'a DataType>) -> PlanRe
         let is_by_name = first.iter().all(|it| other.find(it.name()).is_some());
         for (own, at_place) in first.iter().zip(other.iter()) {
             let named = other.find(own.name()).filter(|_| is_by_name);
-            check([own.data_type(), named.map_or(at_place, |it| it.1).data_type()])?;
+            refuse_mixed([own.data_type(), named.map_or(at_place, |it| it.1).data_type()], fault)?;
         }
     }
     Ok(())

@@ -87,7 +87,7 @@ impl Scope<'_> {
             }
             Expr::ScalarFunction(call) => match call.func.name() {
                 "array_to_string" | "concat" | "concat_ws" | "format" | "quote_literal"
-                | "quote_nullable" => (call.args.iter_mut().collect(), false),
+                | "quote_nullable" | "record_out" => (call.args.iter_mut().collect(), false),
                 name if is_json(name) => (call.args.iter_mut().collect(), true),
                 _ => return false,
             },

@@ -83,7 +83,9 @@ fn type_union(union: &Union, typing: &Typing) -> PlanResult<LogicalPlan> {
             column.iter().map(|it| NamePreserver::new_for_projection().save(it)).collect();
         column.iter_mut().for_each(|expr| replace(expr, Expr::unalias));
         let operands = column.iter_mut().zip(&scopes).map(|(expr, scope)| scope.operand(expr));
-        unify(&mut operands.collect::<Vec<_>>());
+        let mut operands = Vec::from_iter(operands);
+        super::comparability::check_alternatives(&operands)?;
+        unify(&mut operands);
         for (expr, name) in column.into_iter().zip(names) {
             replace(expr, |expr| name.restore(expr));
         }

@@ -191,6 +191,7 @@ impl Scope<'_> {
         let Expr::Case(case) = expr else { return Ok(false) };
         let thens = case.when_then_expr.iter_mut().map(|(_, then)| then);
         let mut results = self.operands(thens.chain(&mut case.else_expr).map(AsMut::as_mut));
+        comparability::check_alternatives(&results)?;
         let (is_changed, is_double) = unify_numbers(&mut results);
         let is_changed = is_changed
             || times::unify_times(&mut results)
