@@ -30,7 +30,7 @@ HIVE = {
     "_temporary/0/000000_0": parquet(9),
     "README": b"Visits\n",
 }
-UNRECOGNIZED = ["day=5/000000_0.gz", "day=5/a.orc", "day=5/a.parquet.bak", "day=5/_a.parquet"]
+UNRECOGNIZED = ["day=5/000000_0.gz", "day=5/notes.orc", "day=5/a.parquet.bak", "day=5/_a.parquet"]
 TABLES = {
     "Delta Lake": {"_delta_log/0.json": b"{}"},
     "Hudi": {".hoodie/hoodie.properties": b"a", "data/day=1/.hoodie_partition_metadata": b"a"},

@@ -48,7 +48,7 @@ impl FileKind {
             if may_be_columnar && !is_set_aside { Self::Data } else { Self::Unknown }
         } else if start.is_empty()
             || OTHER_EXTENSIONS.contains(&&*extension)
-            || OTHER_NAMES.contains(&stem)
+            || (OTHER_NAMES.contains(&stem) && matches!(&*extension, "" | "txt" | "db"))
         {
             Self::Other
         } else if is_text && extension.is_empty() && !is_set_aside {

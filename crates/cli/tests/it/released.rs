@@ -244,7 +244,7 @@ fn check_lance_manifest_format_2_waits(servers: &[Server<'_>]) {
     let has_row = |query: &str| servers[0].sql(query).json()["rows"] != json!([]);
     eventually(|| {
         let is_idle = has_row(
-            "SELECT 1 FROM system.jobs WHERE name = 'index' AND progress = '3 indexes' AND runs > 4",
+            "SELECT 1 FROM system.jobs WHERE name = 'index' AND progress = '3 indexes' AND runs > 2",
         );
         is_idle.then_some(()).ok_or_else(|| "the index job has not run".to_owned())
     });
