@@ -2,13 +2,21 @@
 
 import json
 import re
-from concurrent.futures import ThreadPoolExecutor
+import struct
+from contextlib import closing
+from http.client import HTTPConnection
+from pathlib import Path
 
+import grpc
 import psycopg
+import pyarrow as pa
 import pytest
+from google.protobuf import descriptor_pb2, message_factory
 from support import Server
 
 LONG = "u" * 5000
+ARROW = "application/vnd.apache.arrow.stream"
+DESCRIPTORS = Path(__file__).parents[2] / "crates/proto/src/generated/alluvium.v1.bin"
 
 
 @pytest.fixture(scope="module")
@@ -34,6 +42,13 @@ def post(server, table, body, query=""):
 def file_of(folder, name, lines):
     (folder / name).write_text("".join(f"{line}\n" for line in lines))
     return str(folder / name)
+
+
+def arrow_stream(table):
+    sink = pa.BufferOutputStream()
+    with pa.ipc.new_stream(sink, table.schema) as writer:
+        writer.write_table(table)
+    return sink.getvalue().to_pybytes()
 
 
 def peak_mib(server):
@@ -85,6 +100,42 @@ def test_a_long_key_is_refused_on_every_path(server, db, tmp_path):
     assert rows(db, "SELECT * FROM pages") == [("short", 1)]
     db.execute("INSERT INTO pages VALUES (repeat('u', 4094), 2)")
     assert db.execute("DELETE FROM pages").rowcount == 2
+
+
+def restore_pages(server, name, urls):
+    """Loads a table as from the backup of a version that did not limit keys."""
+    files = descriptor_pb2.FileDescriptorSet.FromString(DESCRIPTORS.read_bytes()).file
+    request = message_factory.GetMessages(files)["alluvium.v1.LoadTablesRequest"]
+    # The number of each column's type in the log, and whether it is nullable.
+    columns = [(b"url", 11, False), (b"hits", 4, True)]
+    fields = struct.pack("<Q", len(columns)) + b"".join(
+        struct.pack(f"<IQ{len(column)}sI?", 0, len(column), column, kind, nullable)
+        for column, kind, nullable in columns
+    )
+    table = {
+        "target": {"name": name},
+        "columns": [{"name": "url", "type": {"scalar": "SCALAR_UTF8"}}],
+        "key_columns": ["url"],
+        "restored": {"key_enforced": True, "fields": fields},
+    }
+    values = arrow_stream(pa.table({"url": urls, "hits": [1] * len(urls)}))
+    with grpc.insecure_channel(server.url.removeprefix("http://")) as channel:
+        load = channel.stream_unary("/alluvium.v1.Lake/LoadTables", request.SerializeToString)
+        load(iter([request(table=table), request(arrow_stream=values)]))
+
+
+@pytest.mark.parametrize("state", ["unsealed", "sealed"])
+def test_a_stored_long_key_can_be_read_updated_and_deleted(server, db, state):
+    restore_pages(server, state, ["short", LONG, LONG + "2"])
+    if state == "sealed":
+        server.cli("seal", state)
+    assert db.execute(f"UPDATE {state} SET hits = 2").rowcount == 3
+    assert db.execute(f"UPDATE {state} SET hits = 3 WHERE url = '{LONG}'").rowcount == 1
+    db.execute(f"ALTER TABLE {state} ADD COLUMN tag TEXT DEFAULT 'old'")
+    assert rows(db, f"SELECT hits, tag FROM {state} WHERE url = '{LONG}'") == [(3, "old")]
+    assert db.execute(f"DELETE FROM {state} WHERE url = '{LONG}'").rowcount == 1
+    db.execute(f"UPDATE {state} SET url = 'cut' WHERE length(url) > 9")
+    assert rows(db, f"SELECT url, hits FROM {state} ORDER BY 1") == [("cut", 2), ("short", 2)]
 
 
 def test_rows_that_a_table_refuses_go_to_the_rejects(server, db, tmp_path):
@@ -160,24 +211,28 @@ def test_statements_take_large_defaults_in_slices(server, db):
     assert rows(db, "SELECT count(*), min(length(body)) FROM big") == [(900, 100_000)]
 
 
-def test_a_delete_by_key_never_applies_to_the_next_key(server, db, tmp_path):
+def test_a_delete_by_key_never_applies_to_the_next_key(server, db):
     db.execute("CREATE TABLE swapped (a INT PRIMARY KEY, b INT NOT NULL)")
+    # No row has one of these keys in column a, and each has one in column b.
     db.execute("INSERT INTO swapped SELECT i, -i FROM generate_series(1, 100) AS s(i)")
-    # No row has one of these in column a, and each has one in column b.
-    path = file_of(tmp_path, "keys.csv", ["a", *range(-300_000, 0)])
+    keys = arrow_stream(pa.table({"a": pa.array(range(-200_000, 0), pa.int32())}))
     replace = "ALTER TABLE swapped DROP CONSTRAINT swapped_pkey, ADD PRIMARY KEY ({})"
-    with ThreadPoolExecutor(1) as pool:
-        for _ in range(5):
-            delete = pool.submit(server.attempt, "tombstone", "swapped", "--keys-from", path)
-            # The keys are staged before the entry that deletes them.
-            start = rows(db, "SELECT max(index) FROM system.log")
-            while not delete.done() and not rows(
-                db, f"SELECT 1 FROM system.log WHERE index > {start[0][0]} AND kind = 'stage'"
-            ):
-                pass
+
+    def delete(connection):
+        path = "/catalog/datasets/by-name/swapped/tombstone"
+        connection.request("POST", path, keys, {"Content-Type": ARROW})
+
+    def overtaken():
+        """Replaces the key while the server encodes the keys of a delete."""
+        with closing(HTTPConnection(server.url.removeprefix("http://"))) as connection:
+            delete(connection)
             db.execute(replace.format("b"))
-            delete.result()
-            assert rows(db, "SELECT count(*) FROM swapped") == [(100,)]
-            db.execute(replace.format("a"))
+            response = connection.getresponse().read().decode()
+        assert rows(db, "SELECT count(*) FROM swapped") == [(100,)]
+        db.execute(replace.format("a"))
+        return "schema version" in response
+
+    # The delete can also come first, or find the new key and fail on its columns.
+    assert any(overtaken() for _ in range(20))
     server.cli("tombstone", "swapped", "--key", "7")
     assert rows(db, "SELECT count(*) FROM swapped") == [(99,)]
