@@ -48,15 +48,15 @@ fn a_tombstone_of_another_key_is_rejected() {
     let (dataset, schema_version) = (machine.register("a"), SchemaVersion(1));
     let own = crate::catalog::schema(&machine.store, dataset, schema_version, LogIndex::MAX);
     let own = own.expect("reads");
-    let other = alluvium_types::Schema { key_columns: vec!["text".to_owned()], ..own.clone() };
+    let other = Schema { key_columns: vec!["text".to_owned()], ..own.clone() };
     let mut retyped = own.clone();
-    retyped.fields[0].data_type = alluvium_types::DataType::Date32;
+    retyped.fields[0].data_type = DataType::Date32;
     let stale = Rejection::SchemaVersion { found: schema_version, current: schema_version };
     let stale = Outcome::Rejected(stale);
     let cases = [(other, stale.clone()), (retyped, stale), (own, Outcome::Tombstoned { keys: 1 })];
     for (key, expected) in cases {
-        let source = alluvium_types::TombstoneSource::Inline;
-        let tombstone = alluvium_types::Tombstone { dataset, source, predicate: None };
+        let source = TombstoneSource::Inline;
+        let tombstone = Tombstone { dataset, source, predicate: None };
         let write = RowWrite::TombstoneOfKey { tombstone, schema_version, key };
         let keyed = Command::Keyed(KeyedWrite { write, ..command(dataset, &[], None) });
         assert_eq!(machine.run_with(keyed, block(&[1]).as_bytes()), expected);
