@@ -46,7 +46,7 @@ fn only_a_later_write_to_the_same_key_of_the_same_table_conflicts() {
 fn a_tombstone_of_another_key_is_rejected() {
     let mut machine = Machine::new();
     let (dataset, schema_version) = (machine.register("a"), SchemaVersion(1));
-    let own = crate::catalog::schema(&machine.store, dataset, schema_version, LogIndex::MAX);
+    let own = catalog::schema(&machine.store, dataset, schema_version, LogIndex::MAX);
     let own = own.expect("reads");
     let other = Schema { key_columns: vec!["text".to_owned()], ..own.clone() };
     let mut retyped = own.clone();
