@@ -52,6 +52,15 @@ def test_quick_undrop_puts_no_table_under_the_grants_of_another_schema(node):
     run(db, f"{grant('pay')}; DROP TABLE pay.slips; UNDROP TABLE pay.slips")
 
 
+def test_a_table_can_be_purged_after_its_schema_was_dropped(node):
+    db = admin(node)
+    run(db, "CREATE SCHEMA gone; CREATE TABLE gone.t (n int); DROP SCHEMA gone CASCADE")
+    with pytest.raises(psycopg.errors.InvalidSchemaName):
+        db.execute("UNDROP TABLE gone.t")
+    db.execute("PURGE TABLE gone.t")
+    assert "gone.t" not in str(db.execute("SELECT * FROM system.dropped_tables").fetchall())
+
+
 def test_a_table_of_public_is_not_undropped_into_a_later_schema(node):
     db = admin(node)
     run(db, f"""CREATE TABLE "tax.due" (n int); DROP TABLE "tax.due"; CREATE SCHEMA tax; {grant("tax")}""")

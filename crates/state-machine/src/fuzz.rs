@@ -15,8 +15,8 @@ use bytes::Bytes;
 use crate::record::{
     AppliedEntry, BlobRecord, BucketRecord, DatasetCounters, DatasetRecord, DeltaRecord,
     FileRecord, IndexRecord, KeepRecord, LanceRecord, LoadRecord, NameRecord, PolicyRecord,
-    ProfileRecord, RaftRecord, ResultRecord, SessionRecord, SweepRecord, TrialRecord,
-    UploadPartRecord, UploadRecord, UserRecord, ViewRecord,
+    ProfileRecord, RaftRecord, ResultRecord, SequenceRecord, SessionRecord, SweepRecord,
+    TrialRecord, UploadPartRecord, UploadRecord, UserRecord, ViewRecord,
 };
 use crate::snapshot::resealed;
 use crate::workload::Workload;
@@ -88,12 +88,16 @@ fn read(mut bytes: &[u8], rows: &mut Vec<Row>) -> Result<SnapshotMeta, StoreErro
 #[must_use]
 pub fn record(bytes: &[u8]) -> bool {
     let Some((&table, value)) = bytes.split_first() else { return false };
-    let Some(table) = Table::from_byte(table) else { return false };
+    Table::from_byte(table).is_some_and(|table| is_value_of(table, value))
+}
+
+fn is_value_of(table: Table, value: &[u8]) -> bool {
     match table {
         Table::Clock | Table::SessionCount => is_record::<u64>(table, value),
         Table::Session => is_record::<SessionRecord>(table, value),
         Table::SessionResult => is_record::<ResultRecord>(table, value),
-        Table::SessionByActivity | Table::Planned | Table::PausedJob => value.is_empty(),
+        Table::SessionByActivity | Table::Planned => value.is_empty(),
+        Table::PausedJob | Table::CopyOnWrite => value.is_empty(),
         Table::Upload => is_record::<UploadRecord>(table, value),
         Table::UploadPart => is_record::<UploadPartRecord>(table, value),
         Table::Name | Table::BranchName => is_record::<NameRecord>(table, value),
@@ -129,9 +133,7 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::ChangeTime => is_record::<LogIndex>(table, value),
         Table::Trash => is_record::<crate::record::TrashRecord>(table, value),
         Table::Clone => is_record::<crate::record::CloneRecord>(table, value),
-        Table::Family | Table::EnforceKeys | Table::FormerName | Table::CopyOnWrite => {
-            value.is_empty()
-        }
+        Table::Family | Table::EnforceKeys | Table::FormerName => value.is_empty(),
         Table::Namespace => is_record::<Option<String>>(table, value),
         Table::QueryView => is_record::<crate::record::QueryViewRecord>(table, value),
         Table::Properties => is_record::<crate::record::PropertiesRecord>(table, value),
@@ -139,13 +141,12 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Dependency => is_record::<Vec<crate::record::Dependency>>(table, value),
         Table::Layout => is_record::<crate::record::Layout>(table, value),
         Table::Constraints => is_record::<Vec<alluvium_types::Constraint>>(table, value),
-        Table::Sequence => is_record::<crate::record::SequenceRecord>(table, value),
+        Table::Sequence | Table::RetiredSequence => is_record::<SequenceRecord>(table, value),
         Table::AdvisoryLock => is_record::<crate::record::LockHolder>(table, value),
         Table::Tuning => is_record::<crate::record::TuningRecord>(table, value),
         Table::ProfileOptions => is_record::<alluvium_types::ProfileOptions>(table, value),
         Table::NamespaceId => is_record::<crate::catalog::NamespaceId>(table, value),
         Table::TrashNamespace => is_record::<Option<crate::catalog::NamespaceId>>(table, value),
-        Table::RetiredSequence => is_record::<crate::record::SequenceRecord>(table, value),
         Table::RowLock => is_record::<crate::record::RecentLocks>(table, value),
         Table::ResultPage => is_record::<crate::record::ResultPage>(table, value),
         Table::Dialect => is_record::<alluvium_types::Dialect>(table, value),

@@ -68,4 +68,45 @@ mod slow {
     fn shell() {
         pytest(&["test_shell.py", "-k", "not quick"]);
     }
+
+    #[test]
+    fn definitions() {
+        pytest(&["test_definitions.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn dependencies() {
+        pytest(&[
+            "test_dependencies.py",
+            "test_schemas.py",
+            "test_sequences.py",
+            "-k",
+            "not quick",
+        ]);
+    }
+
+    #[test]
+    fn erasure_scope() {
+        pytest(&["test_erasure_scope.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn row_holders() {
+        pytest(&["test_row_holders.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn row_check() {
+        pytest(&["test_row_check.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn outside_programs() {
+        pytest(&["test_folders.py", "test_join.py", "test_outside_writers.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn settings_and_names() {
+        pytest(&["test_session_settings.py", "test_sql_names_and_types.py", "-k", "not quick"]);
+    }
 }

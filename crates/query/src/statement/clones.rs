@@ -169,7 +169,14 @@ fn clone_source(
 
 /// Spells a name as a dropped table does: an exact match wins, as for other tables.
 fn dropped_name(parts: Vec<Ident>, scope: &QueryScope) -> Result<String, Error> {
-    let (ident, view) = (table_ident(parts, scope)?, scope.sources.view.as_ref());
+    let ident = match (table_ident(parts.clone(), scope), parts.as_slice()) {
+        // Its schema may have been dropped with it.
+        (Err(Error::SchemaNotFound { .. }), [.., schema, table]) => {
+            Ident::with_quote('"', format!("{}.{}", normalized(schema), normalized(table)))
+        }
+        (ident, _) => ident?,
+    };
+    let view = scope.sources.view.as_ref();
     let mut alike = None;
     for (dataset, _) in catalog::trash(view)? {
         let Some(table) = catalog::dataset(view, dataset, LogIndex::MAX)? else { continue };

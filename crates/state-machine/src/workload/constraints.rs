@@ -1,9 +1,11 @@
 //! Random constraints, reshapes, sequences and locks.
 
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{
     AdvisoryKey, AdvisoryLocks, Allocation, ColumnChange, Command, Constraint, ConstraintKind,
     DatasetKey, Definition, KeySet, LockMode, LogIndex, Maintenance, Object, Property, Reshape,
-    RowLocks, SequenceChange, SequenceDefault, SequenceId, SequenceOptions, Step, Transaction,
+    RowLocks, SequenceChange, SequenceDefault, SequenceId, SequenceOptions, SequencePosition, Step,
+    Transaction,
 };
 
 use super::Workload;
@@ -34,7 +36,9 @@ impl Workload {
             (1, _) => vec![set(Property::DropConstraint("one".to_owned()))],
             (2, _) => {
                 let change = Some(match self.prng.one_in(2) {
-                    is_on if index.0.is_multiple_of(3) => ColumnChange::Enforced(is_on),
+                    is_on if DEPENDENCY_FORMAT <= self.format && index.0.is_multiple_of(3) => {
+                        ColumnChange::Enforced(is_on)
+                    }
                     is_on => ColumnChange::Nullable(column(), is_on),
                 });
                 vec![Step::Reshape(Reshape { dataset, change })]
@@ -68,6 +72,10 @@ impl Workload {
             }
             (5, Some(_)) => {
                 vec![set(Property::Default(column(), None)), change(SequenceChange::Drop)]
+            }
+            (6, Some(it)) if DEPENDENCY_FORMAT <= self.format && self.prng.one_in(2) => {
+                let to = SequencePosition { value: 5, ..it.position };
+                vec![change(SequenceChange::ExpectNotPast(to)), change(SequenceChange::Set(to))]
             }
             (count, Some(it)) => {
                 let asked = Allocation {

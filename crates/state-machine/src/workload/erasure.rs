@@ -1,7 +1,7 @@
 //! Random steps of erasures. The rows that they name are made up, which apply cannot tell.
 
-use alluvium_types::codec::IDENTITY_FORMAT;
-use alluvium_types::{Command, DatasetKey, ErasureChange, LogIndex, NodeId};
+use alluvium_types::codec::{DEPENDENCY_FORMAT, IDENTITY_FORMAT};
+use alluvium_types::{Command, DatasetKey, ErasureChange, ErasureTarget, LogIndex, NodeId};
 use bytes::Bytes;
 
 use super::Workload;
@@ -16,6 +16,18 @@ impl Workload {
         index: LogIndex,
     ) -> Result<(Command, Bytes), ViewError> {
         let Some((erasure, record)) = catalog::erasure_queue(view)?.into_iter().next() else {
+            if DEPENDENCY_FORMAT <= self.format
+                && self.prng.one_in(2)
+                && let Some(table) = catalog::dataset(view, dataset, LogIndex::MAX)?
+                && !table.dropped
+            {
+                let schema = catalog::schema(view, dataset, table.schema_version, LogIndex::MAX)?;
+                let columns = schema.key_fields().into_iter().cloned().collect();
+                let targets = vec![ErasureTarget::new(catalog::root_of(view, dataset)?, columns)];
+                let (salt, seen) = ([7; 32], LogIndex(index.0 - 1));
+                let begin = ErasureChange::BeginWithTargets { dataset, salt, seen, targets };
+                return Ok((Command::Erasure(begin), self.keys()));
+            }
             let begin = match IDENTITY_FORMAT <= self.format && !self.prng.one_in(4) {
                 true => ErasureChange::BeginAcrossRenames { dataset, salt: [7; 32] },
                 false => ErasureChange::Begin { dataset, salt: [7; 32] },
