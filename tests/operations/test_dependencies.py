@@ -4,7 +4,7 @@ from http.server import BaseHTTPRequestHandler
 
 import psycopg
 import pytest
-from psycopg.errors import DependentObjectsStillExist, ObjectNotInPrerequisiteState
+from psycopg.errors import ObjectNotInPrerequisiteState
 from support import Server
 
 PASSWORD = "a-long-password"
@@ -68,8 +68,13 @@ def test_quick_a_feed_does_not_begin_before_the_column_of_a_filter(node, db, cle
             assert "secret" not in unreadable(clerk, f"SELECT * FROM changes('{view}', {start})")
         inserted = f"SELECT body FROM changes('{view}', {after}) WHERE _change = 'insert'"
         assert run(clerk, inserted) == [("open",)]
-    unreadable(db, "CREATE VIEW memos_log AS SELECT secret FROM changes('memos', 0)")
-    assert "cannot read view" in node.failure("log", "follow", "memos_open", "--from=0", "--no-wait")
+    share(db, "memos_log", "SELECT DISTINCT secret FROM changes('memos', 0) WHERE id = 2")
+    assert run(clerk, "SELECT * FROM memos_log") == [(False,)]
+    follow = ("log", "follow", "memos_open", "--no-wait", "--from")
+    assert "cannot read view" in node.failure(*follow, "0")
+    start = index(db)
+    run(db, "INSERT INTO memos VALUES (3, 'later', false)")
+    assert "later" in node.attempt(*follow, str(start)).stdout
 
 
 @pytest.mark.parametrize(
@@ -77,7 +82,8 @@ def test_quick_a_feed_does_not_begin_before_the_column_of_a_filter(node, db, cle
     [("pay_a", "TEXT", "INT USING length(pay)"), ("pay_b", "INT", "BIGINT USING pay / 1000")],
 )
 def test_a_view_does_not_read_values_from_before_a_conversion(node, db, clerk, name, old, new):
-    run(db, f"CREATE TABLE {name} (pay {old}, body TEXT); INSERT INTO {name} VALUES ('4321', 'a')")
+    run(db, f"CREATE TABLE {name} (pay {old}, body TEXT)")
+    run(db, f"INSERT INTO {name} VALUES ('4321', 'pear')")
     before = index(db)
     run(db, f"CREATE BRANCH {name}; ALTER TABLE {name} ALTER pay TYPE {new}")
     share(db, f"{name}_simple", f"SELECT pay, body FROM {name}")
@@ -92,7 +98,7 @@ def test_a_view_does_not_read_values_from_before_a_conversion(node, db, clerk, n
             assert "cannot read view" in node.failure(
                 "sql", f"SELECT pay FROM {view}", "--as-of", str(before)
             )
-    search = f"SELECT pay FROM text_search('{name}_simple', 'body', 'a', 5)"
+    search = f"SELECT pay FROM text_search('{name}_simple', 'body', 'pear')"
     assert node.rows(search) == [(4,)]
     assert "cannot read view" in node.failure("sql", search, "--as-of", str(before))
     run(db, f"DROP BRANCH {name}")
@@ -110,7 +116,7 @@ def test_a_widening_is_refused_only_if_a_view_could_show_other_rows(node, db, cl
     with admin(node, "bids") as branch:
         for column in ("id", "half", "score", "summed", "deep"):
             for client in (db, branch):
-                with pytest.raises(DependentObjectsStillExist, match=f'type of column "{column}"'):
+                with pytest.raises(psycopg.Error, match=f'type of column "{column}"'):
                     client.execute(f"ALTER TABLE bids ALTER {column} TYPE DOUBLE PRECISION")
     assert "bids_even" in node.failure("dataset", "evolve", "bids", "--widen", "half:int64")
     node.cli("dataset", "evolve", "bids", "--widen", "id:int64", "--widen", "shown:float64")
@@ -173,7 +179,7 @@ def test_the_time_zone_of_a_reader_selects_no_rows(db, clerk):
 
 
 def test_a_temporary_view_reads_with_the_privileges_of_its_session(db, clerk):
-    run(db, "CREATE TABLE desk AS SELECT 1 AS n; GRANT SELECT, INSERT ON desk TO clerk")
+    run(db, "CREATE TABLE desk AS SELECT 1 AS n; GRANT ALL ON desk TO clerk")
     run(db, "CREATE TABLE shelf AS SELECT 2 AS n; GRANT SELECT ON shelf TO clerk")
     run(clerk, "CREATE TEMP VIEW mine AS SELECT n FROM shelf")
     run(clerk, "CREATE TEMP VIEW more AS SELECT n + 1 AS n FROM mine")

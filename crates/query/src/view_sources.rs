@@ -32,23 +32,19 @@ pub(crate) struct Source {
     pub(crate) found: TableOrView,
     /// The columns that a view sees of it; `None` outside a view.
     pub(crate) columns: Option<Vec<String>>,
-    /// Those of them that the view uses.
-    uses: ColumnUses,
 }
 
 impl Source {
     fn whole(found: TableOrView) -> Self {
-        Self { found, columns: None, uses: ColumnUses::new() }
+        Self { found, columns: None }
     }
 
-    /// Refuses a read of the changes after an index, if a view would see other columns in them.
+    /// Refuses the changes of a simple view after an index, if it would see other columns in them.
+    /// A view that calls `changes` on a table needs no such check: its reader cannot move the start.
     pub(crate) fn check_since(&self, after: LogIndex, scope: &QueryScope) -> Result<(), Error> {
-        let (table, uses) = match &self.found {
-            TableOrView::Dataset(_) if self.uses.is_empty() => return Ok(()),
-            TableOrView::Dataset(table) => (table, self.uses.clone()),
-            TableOrView::View(view) => (view.dataset(), view.uses(&self.uses)),
-        };
-        check(self.found.name(), unmet_since(table, &uses, after, scope)?)
+        let TableOrView::View(view) = &self.found else { return Ok(()) };
+        let uses = view.uses(&ColumnUses::new());
+        check(view.name.as_str(), unmet_since(view.dataset(), &uses, after, scope)?)
     }
 
     /// Returns it as DataFusion reads it. `at` is the index at which it was found.
@@ -123,7 +119,7 @@ fn recorded(
             if let Some(TableOrView::View(view)) = &found {
                 view.check(&uses, scope)?;
             }
-            return Ok(found.map(|found| Source { found, columns, uses }));
+            return Ok(found.map(|found| Source { found, columns }));
         }
         None => catalog::view_source(metadata, name)?,
     };
@@ -131,7 +127,7 @@ fn recorded(
     let Some(table) = source_at(key, Some(name.clone()), at, scope)? else { return Ok(None) };
     let on_main = referenced(&source.written).is_none().then_some(name);
     check(table.name(), unmet_use(&table, &uses, (on_main, LogIndex::MAX), scope)?)?;
-    Ok(Some(Source { found: TableOrView::Dataset(table), columns, uses }))
+    Ok(Some(Source { found: TableOrView::Dataset(table), columns }))
 }
 
 /// Finds a source that an earlier version did not record: the argument of a table function, or a
@@ -163,19 +159,18 @@ fn unrecorded(
     // Nothing records what it uses, or has kept that from being widened since.
     let query = view.query.to_lowercase();
     let words = Vec::from_iter(query.split(|it: char| !it.is_alphanumeric() && it != '_'));
-    let (mut uses, mut read) = (ColumnUses::new(), ColumnUses::new());
+    let mut uses = ColumnUses::new();
     // A query that needs a missing column cannot be planned.
     for column in columns.iter().filter(|it| table.schema.field(it).is_some()) {
         let folded = column.to_lowercase();
         if words.contains(&folded.as_str()) || query.contains(&format!("\"{folded}\"")) {
             uses.insert(column.clone(), Reliance::Order);
         } else if query.contains('*') {
-            read.insert(column.clone(), Reliance::Values);
+            uses.insert(column.clone(), Reliance::Values);
         }
     }
-    read.extend(uses.clone());
-    check(table.name(), unmet_use(&table, &read, (None, defined_at), scope)?)?;
-    Ok(Some(Source { found: TableOrView::Dataset(table), columns: Some(columns), uses }))
+    check(table.name(), unmet_use(&table, &uses, (None, defined_at), scope)?)?;
+    Ok(Some(Source { found: TableOrView::Dataset(table), columns: Some(columns) }))
 }
 
 /// Returns the table of main that had a name at an index. The search path of the view's owner is not

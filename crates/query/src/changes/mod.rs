@@ -97,7 +97,7 @@ impl TableFunctionImpl for ChangesFunction {
         if let Some(after) = after {
             source.check_since(after, scope)?;
         }
-        let Source { found, columns, .. } = source;
+        let Source { found, columns } = source;
         let dataset = match &found {
             TableOrView::Dataset(dataset) => dataset.clone(),
             TableOrView::View(view) => view.dataset().clone(),

@@ -95,7 +95,7 @@ impl SearchFunction {
     fn table(&self, text: &str) -> Result<(Provider, Option<Vec<String>>), Error> {
         let (argument, scope) = (argument(text, &self.scope)?, &self.scope);
         let at = read_index(&argument.name(), argument.is_quoted(), scope)?;
-        let Source { found, columns, .. } = of_argument(&argument, at, scope)?;
+        let Source { found, columns } = of_argument(&argument, at, scope)?;
         Ok((found.into_provider(at, scope), columns))
     }
 }
