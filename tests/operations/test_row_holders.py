@@ -3,6 +3,8 @@
 import http.client
 import json
 import re
+import socket
+import struct
 import subprocess
 from http.server import BaseHTTPRequestHandler
 from types import SimpleNamespace
@@ -46,17 +48,52 @@ def test_an_erasure_revokes_the_held_cursors_of_its_tables_on_every_member(clust
         client.execute(f"DECLARE large CURSOR WITH HOLD FOR {LARGE.format('notes')}")
         client.execute("DECLARE small CURSOR WITH HOLD FOR SELECT note FROM people WHERE id = 7")
         client.execute("DECLARE apart CURSOR WITH HOLD FOR SELECT id FROM ids ORDER BY id")
-        client.execute("MOVE 2 IN large")
+        client.execute("DECLARE begun CURSOR WITH HOLD FOR SELECT * FROM people ORDER BY id")
+        client.execute("MOVE 2 IN begun")
         assert files_with_secret(other.data / "spill")
         erase(first)
         assert files_with_secret(other.data) == []
-        for name in ("large", "small"):
+        for name in ("large", "small", "begun"):
             with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match="erasure"):
                 client.execute(f"FETCH 10 FROM {name}")
             client.execute(f"CLOSE {name}")
         assert client.execute("FETCH ALL FROM apart").fetchall() == [(1,), (2,)]
         client.execute("DECLARE later CURSOR WITH HOLD FOR SELECT count(*) FROM people")
         assert client.execute("FETCH ALL FROM later").fetchall() == [(2999,)]
+
+
+def test_an_erasure_revokes_a_suspended_portal(serve):
+    node = serve()
+    node.sql(PEOPLE, FILL)
+
+    def message(kind, body=b""):
+        return kind + struct.pack("!i", len(body) + 4) + body
+
+    def exchange(request, last):
+        client.sendall(request)
+        received = b""
+        while last not in received:
+            part = client.recv(65536)
+            assert part, received
+            received += part
+        return received
+
+    def execute(rows):
+        return message(b"E", b"p\0" + struct.pack("!i", rows))
+
+    host, port = node.postgres.split(":")
+    with socket.create_connection((host, int(port)), timeout=60) as client:
+        ready = message(b"Z", b"I")
+        exchange(message(b"", b"\0\3\0\0user\0tester\0database\0alluvium\0\0"), ready)
+        parse = message(b"P", b"\0SELECT note FROM people WHERE id IN (6, 7) ORDER BY id\0\0\0")
+        bind = message(b"B", b"p\0\0" + bytes(6))
+        # The timeout ends its read lease, but the batch that it has begun to send stays.
+        exchange(message(b"Q", b"SET statement_timeout = 3000\0"), ready)
+        exchange(parse + bind + execute(1) + message(b"H"), message(b"s"))
+        erase(node)
+        rest = exchange(execute(0) + message(b"S"), ready)
+        assert SECRET.encode() not in rest
+        assert b"C55000" in rest
 
 
 def test_a_start_deletes_the_spill_files_of_a_killed_query(serve):
@@ -122,7 +159,7 @@ def versioned(mock, stack):
         """Returns the keys of the data files that have a noncurrent version."""
         versions = re.findall("<Version>(.*?)</Version>", store.get("versions"), re.DOTALL)
         old = (re.search("<Key>(.*?)</Key>", it)[1] for it in versions if "Latest>false" in it)
-        return {it for it in old if it.endswith(".parquet") and "_delta_log" not in it}
+        return {it for it in old if re.search(r"/data/.*/\w+-\w+\.parquet$", it)}
 
     for method in ("GET", "HEAD", "PUT", "POST", "DELETE"):
         setattr(Proxy, f"do_{method}", Proxy.respond)
@@ -145,7 +182,9 @@ def test_an_erasure_deletes_old_versions_and_uploads_of_its_tables_only(serve, v
     node = serve()
     fill_bucket(node, versioned)
     (file,) = re.findall(r"<Key>([^<]*/0-\w+\.parquet)<", versioned.get("list-type=2"))
-    assert versioned.forward("POST", f"/lake/{file}?uploads")[0] == 200
+    signed = {"Authorization": "AWS4-HMAC-SHA256 Credential=dummy/0/us-east-1/s3/aws4_request"}
+    assert versioned.forward("POST", f"/lake/{file}?uploads", b"", signed)[0] == 200
+    assert "<Upload>" in versioned.get("uploads")
     node.sql("CREATE TABLE other (id INT) WITH (bucket = 'far')", "INSERT INTO other VALUES (1)")
     node.cli("seal", "other")
     node.sql("DROP TABLE other PURGE")
