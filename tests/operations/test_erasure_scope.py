@@ -30,7 +30,8 @@ class Lake:
 
     def preview(self, table, key):
         listed = self.server.cli("erase", table, "--key", key, "--dry-run")
-        return [tuple(it.values()) for it in listed]
+        fields = "table", "branch", "dropped", "rows", "versions"
+        return [tuple(it[field] for field in fields) for it in listed]
 
     def files_with(self, text):
         def has_it(path):
@@ -202,7 +203,7 @@ def test_an_erasure_that_cannot_finish_blocks_no_other_and_names_its_obstacle(se
     lake.run("CREATE TABLE bad (id INT PRIMARY KEY); INSERT INTO bad VALUES (1), (2)")
     # It purges the log, from which the file could be rebuilt.
     lake.erase("bad", "9")
-    (path,) = server.data.rglob("*.parquet")
+    (path,) = server.data.rglob("0-*.parquet")
     intact = path.read_bytes()
     path.write_bytes(bytes(len(intact)))
     stuck = server.cli("erase", "bad", "--key", "1", "--no-wait")["id"]
@@ -219,3 +220,15 @@ def test_an_erasure_that_cannot_finish_blocks_no_other_and_names_its_obstacle(se
     server.cli("erase", "status", str(stuck), "--wait")
     wait_for(alarm, "[]")
     assert lake.rows("bad") == lake.rows("good") == [(2,)]
+
+
+def test_a_follower_erases_across_a_key_change_from_every_member(cluster):
+    lakes = [Lake(node) for node in cluster()]
+    before = lakes[0].run("""
+        CREATE TABLE m (id INT, mail TEXT PRIMARY KEY); INSERT INTO m VALUES (7, 'qzx-m'), (8, 'b');
+        UPDATE m SET id = id""")
+    lakes[0].run(REKEY.format("m", "id"))
+    lakes[2].erase("m", "7")
+    for lake in lakes:
+        assert lake.rows("m") == lake.rows(f"m AS OF {before}") == [(8, "b")]
+        assert lake.files_with("qzx-m") == []
