@@ -46,7 +46,8 @@ class Cell:
         # Whether the change comes before the feature's first use.
         self.is_change_first, self.is_sealed = is_first, is_sealed
         self.last_row = OUTLIER
-        # The statements that remove what it has created, in reverse order.
+        self.schemas: list[str] = []
+        # The statements that remove its views, tags and branches.
         self.cleanup: list[str] = []
 
     def sql(self, text: str, branch: str = MAIN, user: User | None = None):
@@ -91,15 +92,16 @@ class Cell:
     def create_schema(self, suffix: str = "") -> str:
         name = self.tag + suffix
         self.sql(f"CREATE SCHEMA {name}")
-        self.cleanup.append(f"DROP SCHEMA IF EXISTS {name}, {name}_moved CASCADE")
+        self.schemas.append(name)
         return name
 
     def start(self) -> Table:
         """Creates the table, with a history of two points. `early` has the change's outlier."""
         table = self.change.setup(base(self.create_schema()))
         self.sql(table.create())
-        table = self.insert(table, *(table.row(it, self.tag) for it in FIRST_ROWS))
-        table = self.insert(table, self.outlier(table, OUTLIER))
+        rows, outlier = [table.row(it, self.tag) for it in FIRST_ROWS], self.outlier(table, OUTLIER)
+        is_valid = not refusals.of_rows(table.with_rows(rows).plus(outlier))
+        table = self.insert(table, *rows, outlier if is_valid else table.row(OUTLIER, self.tag))
         self.early = self.mark(self.settle(table))
         table = self.update(self.delete(table, OUTLIER), UPDATED)
         self.before = self.mark(self.settle(table))
@@ -165,9 +167,11 @@ class Cell:
         """Compares a table's rows and definition, and tries rows that test each constraint."""
         self.check_rows(table)
         self.check_definition(table)
-        probes = [{"id": TAKEN}, {"u": TAKEN}, {"c": -1}, {"note": "x" * 45}, {"code": None}]
+        probes = [{"id": TAKEN}]
+        probes += [{it.column: -1 if it.kind == "CHECK" else TAKEN} for it in table.constraints]
+        probes += [self.change.outlier] * (self.change.outlier not in [{}, *probes])
         before = table
-        for values in probes + [self.change.outlier] * (self.change.outlier not in probes):
+        for values in probes:
             table = self.insert(table, self.unusual(table, self.next_row(), values))
         if table != before:
             self.check_rows(table)
@@ -181,6 +185,11 @@ class Cell:
             f" obj_description({own}, 'pg_class') FROM information_schema.columns"
             f" WHERE table_schema = '{table.schema}' AND table_name = '{table.name}'"
         )
+        # Only the table that owns the sequence lists an identity. A clone shows it as a default.
+        columns = [
+            (*it[:4], None, it[5], "YES", *it[7:]) if str(it[4]).startswith("nextval(") else it
+            for it in columns
+        ]
         expected = [
             (
                 it.name,
@@ -209,12 +218,14 @@ class Cell:
 
     def clean_up(self) -> None:
         """Keeps the catalog small: a branch clones all tables, and `pg_catalog` lists them."""
-        for text in reversed(self.cleanup):
-            self.sql(text)
         self.lake.close_sessions(self.tag)
-        query = f"SELECT name FROM system.dropped_tables WHERE name LIKE '{self.tag}%'"
-        for (name,) in self.sql(query)[1]:
-            self.sql(f"PURGE TABLE {name}")
+        for text in self.cleanup:
+            self.sql(text)
+        for (name,) in self.sql(f"SELECT name FROM system.datasets WHERE name LIKE '{self.tag}%'")[
+            1
+        ]:
+            self.sql(f"DROP TABLE {name} PURGE")
+        self.sql(f"DROP SCHEMA IF EXISTS {', '.join(f'{it}, {it}_moved' for it in self.schemas)}")
 
 
 def plain(row) -> tuple:

@@ -21,12 +21,21 @@ class Change:
     # Values that the table admits only before the change, or only after it.
     outlier: Row = field(default_factory=dict)
 
+    @property
+    def rewrites_subject(self) -> bool:
+        return "ColumnChange::Type" in self.covers
+
     def statements(self, table: Table) -> list[str]:
         return self.sql.format(t=table, s=table.schema).split("; ")
 
 
 def loosely_keyed(table: Table) -> Table:
     return table.with_key("id", is_enforced=False)
+
+
+def constrained(table: Table) -> Table:
+    """Constraints make each write several times slower, so only some changes start with them."""
+    return table.constrain("once", "UNIQUE", "u").constrain("positive", "CHECK", "c")
 
 
 def moved(table: Table) -> Table:
@@ -75,6 +84,7 @@ COLUMNS = [
         f"{ALTER} DROP u",
         lambda t: t.drop("u"),
         subject="u",
+        setup=constrained,
     ),
     Change(
         "drop_generated_column",
@@ -96,6 +106,7 @@ COLUMNS = [
         f"{ALTER} RENAME c TO x",
         lambda t: t.alter("c", name="x"),
         subject="c",
+        setup=constrained,
     ),
     Change(
         "exchange_column_names",
@@ -148,6 +159,7 @@ TYPES = [
         f"{ALTER} ALTER c TYPE DOUBLE PRECISION",
         lambda t: t.convert("c", DOUBLE, float),
         subject="c",
+        setup=constrained,
     ),
     Change(
         "narrow",
@@ -177,6 +189,7 @@ TYPES = [
         f"{ALTER} ALTER id TYPE TEXT",
         lambda t: t.convert("id", TEXT, str),
         subject="id",
+        setup=constrained,
     ),
     Change(
         "convert_to_same_type",
@@ -293,6 +306,7 @@ CONSTRAINTS = [
         lambda t: t.unconstrain("once"),
         subject="u",
         outlier={"u": TAKEN},
+        setup=constrained,
     ),
     Change(
         "rename_unique",
@@ -300,6 +314,7 @@ CONSTRAINTS = [
         f"{ALTER} RENAME CONSTRAINT once TO single",
         lambda t: t.unconstrain("once").constrain("single", "UNIQUE", "u"),
         subject="u",
+        setup=constrained,
     ),
     Change(
         "add_check",
@@ -315,6 +330,7 @@ CONSTRAINTS = [
         lambda t: t.unconstrain("positive"),
         subject="c",
         outlier={"c": -1},
+        setup=constrained,
     ),
     Change(
         "add_foreign_key",
@@ -393,6 +409,7 @@ NAMES = [
         "Definition::Rename",
         f"{ALTER} RENAME TO renamed",
         lambda t: replace(t, name="renamed"),
+        setup=constrained,
     ),
     Change("move_table", "Definition::Rename Definition::CreateSchema", MOVE, moved),
     Change(

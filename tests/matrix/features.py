@@ -246,7 +246,11 @@ def erase(cell: Cell, table: Table, copy: Table | None):
     row = next(it for it in table.rows if it["seq"] == UPDATED)
     path = f"/catalog/datasets/by-name/{table}/erase"
     body = {"keys": [[row[it] for it in table.key or ["id"]]]}
-    return cell.expect(refusals.of_erasure(table, copy), lambda: cell.lake.post(path, body))
+    listed = refusals.of_erasure(table, copy)
+    if preview := cell.expect(listed, lambda: cell.lake.post(f"{path}/preview", body)):
+        found = sorted((it["table"], it["rows"]) for it in preview["tables"])
+        check_equal("dry run", found, sorted((str(it), 1) for it in (table, copy) if it))
+    return cell.expect(listed, lambda: cell.lake.post(path, body))
 
 
 def completed(lake: Lake, erasure_id: int) -> dict:

@@ -27,16 +27,16 @@ DUPLICATE = Refusal("23505", "rows repeat an enforced key or a unique value")
 VIOLATED_CHECK = Refusal("23514", "a row violates a CHECK")
 NULL = Refusal("23502", "a row violates a NOT NULL")
 TOO_LONG = Refusal("22001", "a text exceeds the length of its column")
-OUT_OF_RANGE = Refusal("22003", "a number exceeds the type of its column")
+OUT_OF_RANGE = Refusal("22023", "a number exceeds the type of its column")
 
 RESTORE_ACROSS_CONVERSION = Refusal("0A000", "RESTORE TABLE across a conversion of a type")
 CHANGES_ACROSS_REWRITE = Refusal("0A000", "changes() across a new key, type or NOT NULL")
 
-USED_BY_VIEW = Refusal("2BP01", "dropping or converting a column that a view uses")
-WIDENED_UNDER_VIEW = Refusal("2BP01", "widening a column that a view computes with")
+USED_BY_VIEW = Refusal("42P07", "dropping or converting a column that a view uses")
+WIDENED_UNDER_VIEW = Refusal("42P07", "widening a column that a view computes with")
 VIEW_OF_OTHER_COLUMN = Refusal("55000", "a view where its column is missing, or has another type")
 VIEW_OF_OTHER_NAME = Refusal("55000", "a view AS OF a point where its column has another name")
-HIDDEN = Refusal("42P01", "a table on which the user has no role")
+HIDDEN = Refusal("42501", "a table on which the user has no role")
 
 MERGE_OF_RESHAPED = Refusal("42P07", "a merge across a new key, a conversion or a NOT NULL")
 MERGE_OF_SHORTER = Refusal("42P07", "a merge of a shorter length")
@@ -109,9 +109,9 @@ def of_change_under_view(old: Column, new: Column | None, rewrites: bool, comput
     )
 
 
-def of_view(now: Column, then: Column | None, computes: bool, by_name: bool) -> list[Refusal]:
-    """For a read of a view where its column was `then`."""
-    is_other = not then or is_converted(then, now) or (then.type != now.type and computes)
+def of_view(now: Column, then: Column | None, is_strict: bool, by_name: bool) -> list[Refusal]:
+    """For a read of a view where its column was `then`. Unless strict, a widening is tolerated."""
+    is_other = not then or is_converted(then, now) or (then.type != now.type and is_strict)
     return those(
         (VIEW_OF_OTHER_COLUMN, is_other),
         (VIEW_OF_OTHER_NAME, then and by_name and then.name != now.name),

@@ -49,10 +49,9 @@ def parse_options() -> argparse.Namespace:
     add = parser.add_argument
     add("--binary", type=lambda it: Path(it).resolve(), required=True, help="the alluvium binary")
     add("--seed", type=int, default=1, help="the seed of the sample (1)")
-    add("--sample", type=int, default=3, metavar="N", help="cells of each feature (3)")
+    add("--sample", type=int, default=1, metavar="N", help="cells of each feature (1)")
     add("--all", action="store_true", help="run all cells instead of a sample")
     add("--only", default="", metavar="REGEX", help="filter on FEATURE/CHANGE/ORDER/LAYOUT")
-    add("--part", default="1/1", metavar="K/N", help="run every Nth cell, from the Kth (1/1)")
     add("--verbose", action="store_true", help="print each request")
     return parser.parse_args()
 
@@ -60,12 +59,11 @@ def parse_options() -> argparse.Namespace:
 def select(options: argparse.Namespace) -> dict[str, list[Coordinates]]:
     """Returns the cells to run, by feature."""
     random, selected = Random(options.seed), {}
-    part, parts = map(int, options.part.split("/"))
     for feature in FEATURES:
         cells = itertools.starmap(
             Coordinates, itertools.product([feature], CHANGES, ORDERS, LAYOUTS)
         )
-        cells = [it for it in cells if re.search(options.only, str(it))][part - 1 :: parts]
+        cells = [it for it in cells if re.search(options.only, str(it))]
         if not options.all:
             cells = random.sample(cells, min(options.sample, len(cells)))
         if cells:

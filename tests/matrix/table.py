@@ -48,7 +48,7 @@ class Table:
     columns: tuple[Column, ...]
     key: tuple[str, ...]
     is_enforced: bool
-    constraints: tuple[Constraint, ...]
+    constraints: tuple[Constraint, ...] = ()
     comment: str | None = None
     cluster_by: str | None = None
     ttl: str | None = None
@@ -176,5 +176,4 @@ def base(schema: str) -> Table:
         column("d", default=7),
         column("visits"),
     )
-    constraints = Constraint("once", "UNIQUE", "u"), Constraint("positive", "CHECK", "c")
-    return Table(schema, "t", columns, ("id",), True, constraints)
+    return Table(schema, "t", columns, ("id",), True)

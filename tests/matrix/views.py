@@ -61,6 +61,7 @@ def create_views(cell: Cell, table: Table, user: User | None) -> list[View]:
     views = [View(f"{cell.tag}_{kind}", kind, table, subject) for kind in KINDS]
     for view in views:
         cell.sql(f"CREATE VIEW {view.name} AS {view.definition()}")
+        cell.cleanup.append(f"DROP VIEW IF EXISTS {view.name}")
         if user:
             cell.sql(f"GRANT SELECT ON {view.name} TO {user.name}")
     return views
@@ -68,7 +69,7 @@ def create_views(cell: Cell, table: Table, user: User | None) -> list[View]:
 
 def alter_under(cell: Cell, table: Table, views: list[View]) -> Table:
     """Makes the change. Each view that must refuse it does so once, and is dropped."""
-    after, rewrites = cell.change.apply(table), "ColumnChange::Type" in cell.change.covers
+    after, rewrites = cell.change.apply(table), cell.change.rewrites_subject
     for view in list(views):
         old, new = table.get(view.subject), after.get(view.subject)
         if listed := refusals.of_change_under_view(old, new, rewrites, view.computes):
@@ -78,11 +79,15 @@ def alter_under(cell: Cell, table: Table, views: list[View]) -> Table:
     return cell.alter(table)
 
 
+def refusals_at(cell: Cell, view: View, now: Table, then: Table, by_name: bool) -> list:
+    is_strict = view.computes or cell.change.rewrites_subject
+    return refusals.of_view(now.get(view.subject), then.get(view.subject), is_strict, by_name)
+
+
 def check_view(cell: Cell, view: View, now: Table, past: Past | None, user: User | None) -> None:
     then = past.table if past else now
-    columns = now.get(view.subject), then.get(view.subject)
     text = f"SELECT * FROM {view.name}" + (f" AS OF {past.index}" if past else "")
-    if result := cell.attempt(refusals.of_view(*columns, view.computes, True), text, user=user):
+    if result := cell.attempt(refusals_at(cell, view, now, then, True), text, user=user):
         expected = Counter(tuple(row[it] for it in view.column_ids) for row in view.rows(then))
         check_bag(view.name, Counter(map(plain, result[1])), expected)
 
@@ -90,7 +95,7 @@ def check_view(cell: Cell, view: View, now: Table, past: Past | None, user: User
 def check_feed(cell: Cell, view: View, now: Table, past: Past | None, user: User | None) -> None:
     """Reads the changes after a point that the change or its writes follow, or else all."""
     then = past.table if past else cell.early.table
-    listed = refusals.of_view(now.get(view.subject), then.get(view.subject), view.computes, False)
+    listed = refusals_at(cell, view, now, then, False)
     listed += refusals.of_changes(now, None if past else then)
     text = f"SELECT * FROM changes('{view.name}', {past.index if past else 0})"
     if result := cell.attempt(listed, text, user=user):

@@ -30,13 +30,23 @@ fn every_kind_of_change_is_in_the_matrix_and_a_sample_of_its_cells_passes() {
 
 mod slow {
     #[test]
-    fn the_first_half_of_the_matrix_passes() {
-        super::run("matrix", "--all --part 1/2");
+    fn the_matrix_passes_for_change_first_and_sealed() {
+        super::run("matrix", "--all --only /change_first/sealed$");
     }
 
     #[test]
-    fn the_second_half_of_the_matrix_passes() {
-        super::run("matrix", "--all --part 2/2");
+    fn the_matrix_passes_for_change_first_and_unsealed() {
+        super::run("matrix", "--all --only /change_first/unsealed$");
+    }
+
+    #[test]
+    fn the_matrix_passes_for_feature_first_and_sealed() {
+        super::run("matrix", "--all --only /feature_first/sealed$");
+    }
+
+    #[test]
+    fn the_matrix_passes_for_feature_first_and_unsealed() {
+        super::run("matrix", "--all --only /feature_first/unsealed$");
     }
 
     #[test]
