@@ -116,15 +116,34 @@ def test_text_without_an_extension_needs_a_format(server, put, table):
 @pytest.mark.parametrize("name", TABLES)
 def test_the_folder_of_a_table_format_is_refused(server, put, table, name):
     folder = put(TABLES[name] | {f"data/day=1/{n}.parquet": parquet(n) for n in (1, 2)})
-    paths = [folder]
-    if name == "Hudi" or not folder.startswith("s3:"):
-        paths += [f"{folder}/data", f"{folder}/data/day=1"]
-    if name == "Hudi":
-        paths += [f"{folder}/*/*/*.parquet"]
-    for path in paths:
-        assert f"{name} table" in server.failure("load", "t", path), path
+    put({"data/day=1/bucket-0/3.parquet": parquet(3)})
+    parts = ["", "/data", "/data/day=1", "/data/day=1/bucket-0"]
+    for part in [*parts, "/*/*/*.parquet", "/**/*.parquet", "/data/day=1/?.parquet"]:
+        assert f"{name} table" in server.failure("load", "t", folder + part), part
     server.cli("load", "t", f"{folder}/data/day=1/2.parquet")
     assert table() == [2]
+
+
+def test_other_files_near_a_table_are_loaded(server, put, table):
+    others = {"a.csv": b"id\n1\n", "source/a.parquet": parquet(2)}
+    folder = put(TABLES["Delta Lake"] | {"part-0.parquet": parquet(9)} | others)
+    assert "Delta Lake table" in server.failure("load", "t", f"{folder}/*.parquet")
+    server.cli("load", "t", f"{folder}/*.csv", f"{folder}/source")
+    assert table() == [1, 2]
+
+
+def test_a_folder_with_an_underscore_is_named_and_fails_a_replacement(server, put, table):
+    files = {"2024/a.parquet": parquet(1), "_2023/b.parquet": parquet(2), "_docs/README": b"Hi"}
+    folder = put(files | {"_temporary/c.parquet": parquet(9)})
+    warning = server.attempt("load", "t", folder).stderr
+    assert [name for name in ["b.parquet", "c.parquet", "README"] if name in warning] == [
+        "b.parquet"
+    ]
+    for path in [folder, f"{folder}/*"]:
+        assert "_2023/b.parquet" in server.failure("load", "t", path, "--mode", "replace")
+    assert table() == [1]
+    server.cli("load", "t", folder, f"{folder}/_2023", "--mode", "replace")
+    assert table() == [1, 2]
 
 
 def test_a_query_reads_a_folder_as_a_load_does(server, local, tmp_path):

@@ -9,11 +9,13 @@ use alluvium_rows::vector;
 use alluvium_types::{Field, Schema};
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array};
 use arrow::datatypes::{DataType, SchemaRef};
+use arrow::util::display::array_value_to_string;
 
 use crate::builder::Builder;
 use crate::convert::convert;
 use crate::files::{DataFile, Partition};
 use crate::names::{self, Positions};
+use crate::text::Fault;
 use crate::{Error, Location};
 
 /// Where each column of the table is in the file.
@@ -166,8 +168,24 @@ impl Alignment {
         });
         let aligned = aligned.collect::<Result<Vec<_>, _>>();
         let batch = aligned.map(|aligned| loose_batch(&self.schema, aligned, rows));
-        let batch = batch.and_then(|batch| alluvium_rows::conform(&batch, &self.schema));
-        batch.map_err(|source| at_row(source, &locate))
+        let batch = batch.map_err(|source| at_row(source, &locate))?;
+        alluvium_rows::conform(&batch, &self.schema).map_err(|source| {
+            self.malformed(&source, &batch, &locate).unwrap_or_else(|| at_row(source, &locate))
+        })
+    }
+
+    /// Returns the error for a value that is no UUID or no JSON, as for one of any other type.
+    fn malformed(
+        &self,
+        source: &alluvium_rows::Error,
+        batch: &RecordBatch,
+        locate: impl Fn(usize) -> Location,
+    ) -> Option<Error> {
+        let alluvium_rows::Error::Format { column, row, .. } = source else { return None };
+        let field = self.schema.field(column)?;
+        let alluvium_types::DataType::Formatted(_) = field.data_type else { return None };
+        let text = array_value_to_string(batch.column_by_name(column)?, *row).ok()?;
+        Some(Fault::Invalid.at(locate(*row), field, &text))
     }
 }
 

@@ -17,6 +17,20 @@ const OTHER_EXTENSIONS: [&str; 22] = [
 const OTHER_NAMES: [&str; 7] =
     ["readme", "license", "licence", "notice", "notes", "changelog", "thumbs"];
 
+/// The starts of the names of the folders in which writers keep unfinished files and metadata.
+const WORK_FOLDERS: [&str; 10] = [
+    "_temp",
+    "_tmp",
+    "_spark_metadata",
+    "_impala_insert_staging",
+    "_logs",
+    "_checkpoint",
+    "_symlink_format_manifest",
+    "_delta_log",
+    "__macosx",
+    "__pycache__",
+];
+
 /// What a file in a folder is to a load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileKind {
@@ -72,6 +86,21 @@ pub(crate) fn is_named_as_data(path: &Path) -> bool {
 pub(crate) fn is_ignored_file(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     is_hidden(path) && !(name.starts_with('_') && by_extension(&extension_of(path)).is_some())
+}
+
+/// Returns whether a folder is left out without a message. A name such as `_2023` is not.
+pub(crate) fn is_ignored_folder(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    is_hidden(path)
+        && (!name.starts_with('_') || WORK_FOLDERS.iter().any(|it| name.starts_with(it)))
+}
+
+/// Returns the kind of a file in a folder such as `_2023`, which is never loaded.
+pub(crate) fn kind_in_hidden_folder(path: &Path) -> FileKind {
+    match FileKind::of(path, b"?", None) {
+        FileKind::Data | FileKind::Unknown => FileKind::Unknown,
+        FileKind::Other => FileKind::Other,
+    }
 }
 
 /// Spark's `_SUCCESS` and `.crc` files are hidden, but not a partition such as `_day=1`.

@@ -6,8 +6,14 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use crate::error::first_of;
-use crate::file_kind::{FileKind, is_hidden, is_ignored_file, is_named_as_data};
-use crate::table_formats::{TableFormat, refuse_hudi, refuse_metadata, refuse_partition, resolved};
+use crate::file_kind::{
+    FileKind, is_hidden, is_ignored_file, is_ignored_folder, is_named_as_data,
+    kind_in_hidden_folder,
+};
+use crate::table_formats::{
+    TableFormat, may_be_table_file, possible_tables, refuse_hudi, refuse_metadata, refuse_part,
+    resolved,
+};
 use crate::{Error, Format, Input, Source};
 
 /// What Hive writes for a NULL partition value.
@@ -88,8 +94,8 @@ pub struct ListedObject<'a> {
     pub key: &'a str,
     /// Its file, whose source the caller replaces with a copy.
     pub file: DataFile,
-    /// Whether its name is enough to load it. Otherwise [`FileKind::of`] decides.
-    pub is_data: bool,
+    /// Its kind, if its key is enough to tell. Otherwise [`FileKind::of`] decides.
+    pub kind: Option<FileKind>,
 }
 
 /// Returns the files that the paths stand for, each once. Those of a folder or pattern are sorted.
@@ -124,22 +130,31 @@ pub fn find_files(paths: &[PathBuf]) -> Result<Vec<DataFile>, Error> {
 }
 
 fn select_at(path: &Path, format: Option<Format>) -> Result<Selection, Error> {
-    let mut found = Selection::default();
+    let (mut found, mut checked) = (Selection::default(), BTreeSet::new());
     for root in matches_of(path)? {
         let (is_folder, mut below) = (root.is_dir(), Vec::new());
         if is_folder || root != path {
             refuse_hudi(&root)?;
         }
         if is_folder {
-            refuse_partition(&root)?;
+            refuse_part(&root)?;
             walk(&root, 0, &mut below)?;
         } else {
+            let folder = root.parent().filter(|_| root != path && may_be_table_file(&root));
+            folder.filter(|it| checked.insert(it.to_path_buf())).map_or(Ok(()), refuse_part)?;
             below.push(root.clone());
         }
         for file in below {
             let is_named = !is_folder && (root == path || !is_hidden(&file));
-            let is_data = is_named || is_named_as_data(&file);
-            match if is_data { FileKind::Data } else { kind_by_content(&file, format) } {
+            let mut folders = file.ancestors().skip(1).take_while(|it| it.starts_with(&root));
+            let kind = if folders.any(|it| it != path && is_hidden(it)) {
+                kind_in_hidden_folder(&file)
+            } else if is_named || is_named_as_data(&file) {
+                FileKind::Data
+            } else {
+                kind_by_content(&file, format)
+            };
+            match kind {
                 FileKind::Data => {
                     let partitions = partitions_of(&file, root.components().count());
                     found.files.push(DataFile {
@@ -183,32 +198,40 @@ pub fn list_objects<'a>(
     let is_named = |path: &&Path| Path::new(wanted).starts_with(path);
     let refusal =
         |format: TableFormat, table: &Path| format.refusal(format!("{url}/{}", table.display()));
-    let mut hudi_tables = BTreeSet::new();
+    let mut tables = BTreeMap::new();
     for key in keys {
         let path = Path::new(key);
         let unnamed = || path.ancestors().take_while(|it| !is_named(it));
         let table = unnamed().find_map(TableFormat::of_metadata);
-        hudi_tables.extend(table.filter(|it| it.0 == TableFormat::Hudi).map(|it| it.1));
+        tables.extend(table.map(|(format, folder)| (folder, format)));
         let roots = path.ancestors().filter(|it| *it == Path::new(wanted) || is_match(it));
         let Some(root) = roots.last() else { continue };
         if let Some((format, table)) = table {
             return Err(refusal(format, table));
         }
         let is_explicit = is_named(&path);
-        if is_explicit || !(is_ignored_file(path) || unnamed().skip(1).any(is_hidden)) {
+        if is_explicit || !(is_ignored_file(path) || unnamed().skip(1).any(is_ignored_folder)) {
             let (origin, partitions) =
                 (Some(format!("{url}/{key}")), partitions_of(path, root.components().count()));
             let is_data =
                 is_explicit || is_named_as_data(path) || (root == path && !is_hidden(path));
+            let kind = match unnamed().skip(1).any(is_hidden) {
+                true => Some(kind_in_hidden_folder(path)),
+                false => is_data.then_some(FileKind::Data),
+            };
             let file = DataFile { source: Source::at(path), origin, partitions };
-            objects.push(ListedObject { key, file, is_data });
+            objects.push(ListedObject { key, file, kind });
         }
     }
-    let mut folders = objects.iter().flat_map(|it| Path::new(it.key).ancestors());
-    match folders.find(|folder| hudi_tables.contains(folder)) {
-        Some(table) => Err(refusal(TableFormat::Hudi, table)),
-        None => Ok(objects),
+    for path in objects.iter().map(|it| Path::new(it.key)).filter(|it| !is_named(it)) {
+        let hudi = path.ancestors().filter(|it| tables.get(it) == Some(&TableFormat::Hudi));
+        let folder = path.parent().filter(|_| may_be_table_file(path));
+        let mut folders = hudi.chain(folder.into_iter().flat_map(possible_tables));
+        if let Some((table, format)) = folders.find_map(|it| tables.get_key_value(it)) {
+            return Err(refusal(*format, table));
+        }
     }
+    Ok(objects)
 }
 
 /// Returns those of [`list_objects`] whose names are enough to load them, each with its key.
@@ -220,7 +243,8 @@ pub fn find_objects<'a>(
     wanted: &str,
     keys: impl IntoIterator<Item = &'a str>,
 ) -> Result<Vec<(&'a str, DataFile)>, Error> {
-    let objects = list_objects(url, wanted, keys)?.into_iter().filter(|it| it.is_data);
+    let objects =
+        list_objects(url, wanted, keys)?.into_iter().filter(|it| it.kind == Some(FileKind::Data));
     let files: Vec<_> = objects.map(|it| (it.key, it.file)).collect();
     match files.is_empty() {
         true => Err(Error::NoFiles { name: format!("{url}/{wanted}") }),
@@ -254,6 +278,8 @@ fn walk(folder: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), Err
         refuse_metadata(&path)?;
         match path.is_dir() {
             _ if is_ignored(&path) => {}
+            // Its files are only reported, so it need not be readable.
+            true if is_hidden(&path) => drop(walk(&path, depth + 1, files)),
             true => walk(&path, depth + 1, files)?,
             false => files.push(path),
         }
@@ -262,7 +288,7 @@ fn walk(folder: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), Err
 }
 
 fn is_ignored(path: &Path) -> bool {
-    is_ignored_file(path) || (is_hidden(path) && path.is_dir())
+    is_hidden(path) && if path.is_dir() { is_ignored_folder(path) } else { is_ignored_file(path) }
 }
 
 fn partitions_of(file: &Path, root_depth: usize) -> Vec<Partition> {

@@ -61,4 +61,5 @@ pub use options::{DateOrder, DecimalMark, Encoding, InvalidOption, Options, Sepa
 pub use reader::{Progress, Reader, open, open_with};
 pub use rejected::{Rejected, RowOrigin};
 pub use source::{Format, Input, Source};
+pub use table_formats::metadata_folders_above;
 pub use text_column::TextColumn;

@@ -1,20 +1,22 @@
 //! JSON objects as batches. At most one batch is in memory.
 
+use alluvium_rows::formatted::canonical_text;
 use alluvium_rows::omitted;
-use alluvium_types::Schema;
+use alluvium_types::{DataType, Schema};
 use arrow::array::RecordBatch;
 use arrow::buffer::BooleanBuffer;
 
 use crate::align::{Alignment, column_names, with_fields, with_nullable};
 use crate::builder::Builder;
 use crate::files::DataFile;
-use crate::json::parse_object;
+use crate::json::{Json, Kind, parse_object};
 use crate::limits::{BATCH_BYTES, BATCH_ROWS};
 use crate::names::{Positions, fold};
 use crate::objects::Objects;
 use crate::rejected::Rejects;
 use crate::source::Opened;
 use crate::stream::Stream;
+use crate::text::Fault;
 use crate::{Error, Location, Options};
 
 /// Batches of a JSON file.
@@ -37,6 +39,17 @@ pub(crate) struct JsonBatches {
 
 /// The values of a column, and for each row whether it omits its value.
 type Column = (Builder, Vec<bool>);
+
+fn is_malformed(value: &Json<'_>, data_type: &DataType) -> bool {
+    match (&value.kind, data_type) {
+        (Kind::Null, _) => false,
+        (Kind::Array(items), DataType::List(item)) => {
+            items.iter().any(|it| is_malformed(it, &item.data_type))
+        }
+        (_, DataType::Formatted(format)) => canonical_text(value.text(), *format).is_err(),
+        (_, _) => false,
+    }
+}
 
 impl JsonBatches {
     pub(crate) fn open(
@@ -98,8 +111,8 @@ impl JsonBatches {
             let Self { name, stream, objects, object, number, .. } = self;
             let Some(at) = objects.next(name, stream, object, *number)? else { break };
             (*number, count, bytes) = (at.number(), count + 1, bytes + object.len());
-            let tried = trial.iter_mut().try_for_each(|trial| self.push_object(trial, at));
-            match tried.and_then(|()| self.push_object(&mut builders, at)) {
+            let tried = trial.iter_mut().try_for_each(|trial| self.push_object(trial, at, true));
+            match tried.and_then(|()| self.push_object(&mut builders, at, false)) {
                 Ok(()) => {
                     rejects.note(std::iter::once_with(|| (at, Some(self.text()))));
                     places.push(at);
@@ -132,7 +145,13 @@ impl JsonBatches {
         self.schema.fields.iter().map(|field| (Builder::new(field), Vec::new())).collect()
     }
 
-    fn push_object(&self, builders: &mut [Column], at: Location) -> Result<(), Error> {
+    /// A trial also checks UUIDs and JSON, which otherwise only the whole batch is checked for.
+    fn push_object(
+        &self,
+        builders: &mut [Column],
+        at: Location,
+        is_trial: bool,
+    ) -> Result<(), Error> {
         let (object, schema) = (parse_object(&self.object, at)?, &self.schema);
         let (mut values, mut unknown) = (vec![None; builders.len()], Vec::new());
         for (key, value) in &object {
@@ -152,6 +171,9 @@ impl JsonBatches {
                 mask.push(values[column].is_none());
             }
             let (pushed, text) = match (values[column], &self.defaults[column]) {
+                (Some(value), _) if is_trial && is_malformed(value, &field.data_type) => {
+                    (Err(Fault::Invalid), value.text())
+                }
                 (Some(value), _) => (builder.push_json(value, field), value.text()),
                 (None, Some(text)) => (builder.push_text(text), text.as_str()),
                 (None, None) => (builder.push_null(&self.alignment.schema().fields[column]), ""),

@@ -1,9 +1,16 @@
 //! Recognizes the folders of table formats. They keep the files of deleted and replaced rows beside
 //! the current ones, and only their metadata tells these apart.
 
+use std::collections::BTreeSet;
+use std::iter::once;
 use std::path::{Path, PathBuf};
 
 use crate::Error;
+use crate::file_kind::is_named_as_data;
+use crate::source::extension_of;
+
+/// The folders of a table in which [`TableFormat::of_metadata`] finds something.
+const METADATA_FOLDERS: [&str; 4] = ["_delta_log", ".hoodie", "metadata", "snapshot"];
 
 /// A format whose folders are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,25 +59,50 @@ pub(crate) fn refuse_metadata(path: &Path) -> Result<(), Error> {
     }
 }
 
-/// Fails if a local folder is a partition of a table, or its `data` folder.
-pub(crate) fn refuse_partition(folder: &Path) -> Result<(), Error> {
-    let folder = resolved(folder);
-    let is_inner = |it: &&Path| {
-        it.file_name().is_some_and(|name| name == "data" || name.to_string_lossy().contains('='))
+/// Returns a folder and those above it that could be a table with data files in that folder.
+pub(crate) fn possible_tables(folder: &Path) -> impl Iterator<Item = &Path> {
+    let is_inner = |folder: &&Path| {
+        let name = folder.file_name().unwrap_or_default().to_string_lossy();
+        // Delta Lake can use random prefixes of two characters instead of partition folders.
+        let is_prefix = name.len() == 2 && name.chars().all(|it| it.is_ascii_alphanumeric());
+        is_prefix || name.contains('=') || name.starts_with("bucket-") || name == "_change_data"
     };
-    for parent in folder.ancestors().take_while(is_inner).filter_map(Path::parent) {
-        let folders = [parent.to_owned(), parent.join("metadata"), parent.join("snapshot")];
-        // A folder above the one to load need not be readable.
-        let entries = folders.into_iter().filter_map(|it| it.read_dir().ok()).flatten().flatten();
-        for entry in entries {
-            refuse_metadata(&entry.path())?;
+    // Below its `data` folder, Iceberg can have any layout.
+    let data = folder.ancestors().filter(|it| it.ends_with("data"));
+    let inner = folder.ancestors().take_while(is_inner);
+    once(folder).chain(inner.chain(data).filter_map(Path::parent))
+}
+
+/// Returns whether a file could be a data file of a table, unlike a CSV file that lies among those.
+pub(crate) fn may_be_table_file(path: &Path) -> bool {
+    !is_named_as_data(path) || extension_of(path) == "parquet"
+}
+
+/// Returns the folders outside a folder of an object store that [`list_objects`] also needs the keys
+/// of: those with the metadata of a table that the folder may be a part of.
+///
+/// [`list_objects`]: crate::list_objects
+#[must_use]
+pub fn metadata_folders_above(folder: &str) -> BTreeSet<String> {
+    let tables = possible_tables(Path::new(folder)).skip(1);
+    let folders = tables.flat_map(|table| METADATA_FOLDERS.map(|name| table.join(name)));
+    folders.map(|it| it.display().to_string()).collect()
+}
+
+/// Fails if a local folder is a table, or has data files of one.
+pub(crate) fn refuse_part(folder: &Path) -> Result<(), Error> {
+    for table in possible_tables(&resolved(&Path::new(".").join(folder))) {
+        for folder in METADATA_FOLDERS.map(|it| table.join(it)).iter().filter(|it| it.is_dir()) {
+            refuse_metadata(folder)?;
+            // A folder above the one to load need not be readable.
+            let mut entries = folder.read_dir().into_iter().flatten().flatten();
+            entries.try_for_each(|entry| refuse_metadata(&entry.path()))?;
         }
     }
     Ok(())
 }
 
-/// Fails if a local path is anywhere in a Hudi table. Its partitions can have any names, and each
-/// update leaves a full copy of a file, so a pattern is no way to read it either.
+/// Fails if a local path is anywhere in a Hudi table. Its partitions can have any names.
 pub(crate) fn refuse_hudi(path: &Path) -> Result<(), Error> {
     let is_table = |folder: &&Path| {
         [".hoodie", ".hoodie_partition_metadata"].iter().any(|name| folder.join(name).exists())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::future::ready;
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,6 +21,8 @@ const PART_BYTES: u64 = 8 * 1024 * 1024;
 /// The most parts that S3 takes for one object.
 const PARTS_MAX: u64 = 10_000;
 const PARTS_IN_FLIGHT: usize = 2;
+/// The most keys that are read to tell whether a folder has the metadata of a table.
+const METADATA_KEYS_MAX: usize = 10_000;
 const WILDCARDS: [char; 3] = ['*', '?', '['];
 
 pub(crate) struct Objects {
@@ -74,8 +77,11 @@ impl Objects {
         let (mut selection, mut objects) = (Selection::default(), Vec::new());
         for listed in found {
             let object = by_key[listed.key];
-            match if listed.is_data { FileKind::Data } else { self.kind_of(object, format).await? }
-            {
+            let kind = match listed.kind {
+                Some(kind) => kind,
+                None => self.kind_of(object, format).await?,
+            };
+            match kind {
                 FileKind::Data => {
                     selection.files.push(listed.file);
                     objects.push(object.clone());
@@ -112,7 +118,14 @@ impl Objects {
         }
         let prefix: Key =
             self.key.parts().take_while(|it| !it.as_ref().contains(WILDCARDS)).collect();
-        self.store.list(Some(&prefix)).try_collect().await
+        let mut listed: Vec<_> = self.store.list(Some(&prefix)).try_collect().await?;
+        for folder in alluvium_ingest::metadata_folders_above(prefix.as_ref()) {
+            let Ok(folder) = Key::parse(folder) else { continue };
+            // The credentials need not permit a listing outside the prefix.
+            let keys = self.store.list(Some(&folder)).take_while(|it| ready(it.is_ok()));
+            listed.extend(keys.take(METADATA_KEYS_MAX).try_collect::<Vec<_>>().await?);
+        }
+        Ok(listed)
     }
 
     /// Copies an object, and fails if it has changed since it was found.

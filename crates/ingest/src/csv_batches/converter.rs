@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use alluvium_rows::formatted::canonical_text;
 use alluvium_types::{DataType, Field};
-use arrow::array::{ArrayRef, RecordBatch, new_null_array};
+use arrow::array::{Array as _, ArrayRef, AsArray as _, RecordBatch, new_null_array};
 
 use super::plain;
 use crate::align::Alignment;
@@ -82,6 +83,9 @@ impl Converter {
                     None => return Ok(None),
                 },
             };
+            if self.options.rejects_rows {
+                check_format(block, (position, field), &columns[position], faults);
+            }
         }
         if let Some(sampled) = &self.sampled {
             sampled.confirm(block, &unchecked, |at| columns[at].data_type().is_string())?;
@@ -114,6 +118,31 @@ impl Converter {
             }
         }
         Some(builder)
+    }
+}
+
+/// Finds every value of a column that is no UUID or no JSON. A batch reports only its first.
+fn check_format(
+    block: &Block,
+    (position, field): (usize, &Field),
+    values: &ArrayRef,
+    faults: &mut Faults,
+) {
+    let (DataType::Formatted(format), Some(texts)) =
+        (&field.data_type, values.as_string_opt::<i32>())
+    else {
+        return;
+    };
+    // After a NULL that the column refuses, values are missing, and the block is converted again.
+    if texts.len() != block.rows.len() {
+        return;
+    }
+    for ((line, _), text) in block.column(position).zip(texts) {
+        if let Some(text) = text.filter(|it| canonical_text(it, *format).is_err()) {
+            faults
+                .entry(line)
+                .or_insert_with(|| Fault::Invalid.at(Location::Line(line), field, text));
+        }
     }
 }
 
