@@ -1,6 +1,8 @@
 """Other programs read a table's Delta log and Lance table, and cannot destroy rows through them."""
 
 import datetime
+import os
+import subprocess
 import tarfile
 from pathlib import Path
 
@@ -113,6 +115,22 @@ def test_the_logs_of_a_release_become_read_only_at_the_start(stack, commit, mode
     kept = {it: content for it, content in server.commits.items() if it.exists()}
     assert kept and all(it.read_bytes() == content for it, content in kept.items())
     assert server.cli("verify")["damage"] == []
+
+
+@pytest.mark.parametrize("commit", ["63615a1", "356b83f5", "9db9ac46"])
+def test_the_logs_of_a_release_become_read_only_without_a_server(tmp_path, commit):
+    def run(*words):
+        flags = ["--data-dir", tmp_path / "single", "--segment-bytes", "64KiB"]
+        subprocess.run([os.environ["ALLUVIUM_BIN"], *words, *flags], check=True)
+
+    with tarfile.open(RELEASED / commit / "single.tar.gz") as archive:
+        archive.extractall(tmp_path)
+    logs = list(tmp_path.glob("**/_delta_log"))
+    run("verify")
+    assert logs and not any(map(is_read_only, logs))
+    run("sql", "SELECT 1")
+    assert [log for log in logs if not is_read_only(log)] == []
+    run("verify")
 
 
 def lance_table(server, table):

@@ -32,6 +32,9 @@ use crate::output::QueryResult;
 /// The deadline of a call to a server without `--statement-timeout`.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(600);
 
+/// Exists once every Delta log is read-only, which spares later commands two requests per table.
+const DELTA_MARKER_FILE: &str = "delta.protected";
+
 type Lake = LakeClient<Channel>;
 
 /// An open node or a connection to a server. [`Backend::close`] spares the next start a replay.
@@ -83,6 +86,20 @@ pub(crate) fn node_config(directory: &Path, settings: &Settings) -> Result<Confi
 /// Opens the node in `directory`.
 pub(crate) async fn open_node(directory: &Path, settings: &Settings) -> Result<Node, Failure> {
     Node::open(node_config(directory, settings)?).await.map_err(read_failure)
+}
+
+/// Closes the Delta logs of earlier releases to other writers, as a server does at its start.
+async fn protect_delta_logs(node: &Node, directory: &Path) {
+    let marker = directory.join(DELTA_MARKER_FILE);
+    if marker.exists() {
+        return;
+    }
+    match node.protect_delta_lake_once().await {
+        // Without the marker, the next command checks again.
+        Ok(true) => drop(alluvium_stdx::durable::write(&marker, &[])),
+        Ok(false) => {}
+        Err(error) => tracing::warn!("cannot make the Delta logs read-only: {error}"),
+    }
 }
 
 fn refuse_missing(directory: &Path) -> Result<(), Failure> {
@@ -169,7 +186,9 @@ impl Backend {
                 if missing == Missing::Refuse {
                     refuse_missing(directory)?;
                 }
-                Ok(Self::Embedded(open_node(directory, settings).await?))
+                let node = open_node(directory, settings).await?;
+                Box::pin(protect_delta_logs(&node, directory)).await;
+                Ok(Self::Embedded(node))
             }
             Place::Server(url) => Ok(Self::Remote(Box::new(connect(url, settings)?))),
             Place::Unknown => Err(Failure::usage("no data directory or server specified")

@@ -63,21 +63,31 @@ impl DeltaExporter {
         self.cx.lifecycle.until_caught_up().await;
         let mut pending = self.exported_tables()?;
         loop {
-            let mut left = Vec::new();
-            for table in pending {
-                let is_protected = self.protect_log(table.dataset).await.unwrap_or_else(|error| {
-                    let (table, error) = (table.name.as_str(), error_chain(&error));
-                    tracing::info!(table, error, "could not make a Delta log read-only");
-                    false
-                });
-                left.extend((!is_protected).then_some(table));
-            }
-            if left.is_empty() {
+            pending = self.protect_each(pending).await;
+            if pending.is_empty() {
                 return Ok(());
             }
-            pending = left;
             tokio::time::sleep(PROTECT_AGAIN).await;
         }
+    }
+
+    /// As [`Self::protect_logs`], but tries each log once. Returns whether none is left.
+    pub(crate) async fn protect_logs_once(&self) -> Result<bool, Error> {
+        Ok(self.protect_each(self.exported_tables()?).await.is_empty())
+    }
+
+    /// Returns the tables whose logs may still admit other writers.
+    async fn protect_each(&self, tables: Vec<DatasetRecord>) -> Vec<DatasetRecord> {
+        let mut left = Vec::new();
+        for table in tables {
+            let is_protected = self.protect_log(table.dataset).await.unwrap_or_else(|error| {
+                let (table, error) = (table.name.as_str(), error_chain(&error));
+                tracing::info!(table, error, "could not make a Delta log read-only");
+                false
+            });
+            left.extend((!is_protected).then_some(table));
+        }
+        left
     }
 
     /// Returns whether a table is known to have no log that admits other writers.

@@ -35,4 +35,14 @@ impl Node {
         self.who().check_role(Role::Admin)?;
         self.parts.integrity.exporter.protect_logs().await
     }
+
+    /// As [`Node::protect_delta_lake`], for a single node that runs briefly: it tries each log once.
+    /// Returns whether it left none open.
+    ///
+    /// # Errors
+    /// If the metadata cannot be read.
+    pub async fn protect_delta_lake_once(&self) -> Result<bool, Error> {
+        self.who().check_role(Role::Admin)?;
+        self.parts.integrity.exporter.protect_logs_once().await
+    }
 }
