@@ -138,14 +138,46 @@ def test_stored_sql_keeps_the_meaning_that_its_author_gave_it(node, author, user
 
 def test_stored_sql_that_cannot_keep_its_meaning_is_refused(node):
     with node.connect(options=DMY) as db:
-        db.execute("CREATE TABLE t (d date, s text)")
+        db.execute("CREATE TABLE t (d date, s text DEFAULT '03/04/' || '2024')")
         for statement in [
             "CREATE VIEW v AS SELECT s::date FROM t",
             "CREATE VIEW v AS SELECT d FROM t WHERE d = '03/04/2024' AND s = '03/04/2024'",
             "ALTER TABLE t ADD CHECK (s::date > d)",
-            "ALTER TABLE t ALTER d SET DEFAULT least(current_date, '03/04/2024')",
+            "ALTER TABLE t ALTER d SET DEFAULT '03/04/' || '2024'",
+            "ALTER TABLE t ADD u text DEFAULT ('03/04/' || '2024')::date::text",
+            "ALTER TABLE t ADD u date[] DEFAULT ARRAY['03/04/' || '2024']",
+            "ALTER TABLE t ADD u date GENERATED ALWAYS AS (s) STORED",
+            "ALTER TABLE t ALTER s TYPE date USING s::date",
         ]:
             assert state_of(db, statement) == "0A000", statement
+
+
+@pytest.mark.parametrize(("author", "user", "day"), [(DMY, "", APRIL), ("", DMY, MARCH)])
+def test_computed_values_keep_the_order_of_their_author(node, author, user, day):
+    pieces = "'03/04/2024'" if author else "'03/04/' || '2024'"
+    with node.connect(options=author) as db:
+        db.execute("CREATE SEQUENCE IF NOT EXISTS numbers")
+        db.execute(f"""CREATE TABLE t (
+            id int,
+            a date DEFAULT {pieces},
+            b date DEFAULT least(current_date, '03/04/2024'),
+            c date GENERATED ALWAYS AS ('03/04/2024') STORED,
+            d date DEFAULT to_date('03/04/2024', 'DD/MM/YYYY'),
+            e timestamptz DEFAULT now(),
+            f date[] DEFAULT ARRAY[current_date],
+            g text DEFAULT 'no. ' || nextval('numbers'::regclass),
+            h serial)""")
+    with node.connect(options=user) as db:
+        db.execute("INSERT INTO t (id) VALUES (1)")
+        db.execute("INSERT INTO t (id, a) VALUES (2, DEFAULT)")
+        with db.cursor().copy("COPY t (id) FROM STDIN") as copy:
+            copy.write_row([3])
+        assert texts(db, "SELECT a, b, c, d FROM t") == [day, day, day, APRIL] * 3
+
+
+def test_the_error_for_an_invalid_date_quotes_it(node):
+    with node.connect(options=DMY) as db, pytest.raises(psycopg.DataError, match="04/13/24"):
+        db.execute("SELECT '04/13/24'::date")
 
 
 def test_extra_float_digits_rounds_the_text_of_floats(node):

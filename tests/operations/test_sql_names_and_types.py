@@ -68,6 +68,8 @@ def test_a_time_is_not_compared_with_a_number(db, dialect, kind, value):
         "(n, x) <> (1, 2)",
         "nullif(x, 1) IS NOT NULL",
         "greatest(x, 1) IS NOT NULL",
+        "x < nvl2(n, 20200101, x)",
+        "current_date < 20200101::date",
         "x NOT IN (SELECT n FROM times)",
         "x > ALL (SELECT n FROM times)",
         "EXISTS (SELECT FROM times other WHERE other.n = times.x)",
@@ -142,7 +144,19 @@ def test_released_clients_need_no_schema(node, db):
     db.execute("REINDEX INDEX i")
     db.execute("ALTER SYSTEM SET dialect = 'alluvium'")
     db.execute("DROP INDEX i")
+    db.execute("BEGIN; CREATE INDEX i ON live.t (a); DROP INDEX i; COMMIT")
     assert indexes(db) == []
+
+
+@pytest.mark.usefixtures("schemas")
+def test_if_exists_names_an_index_that_it_leaves_in_another_schema(db):
+    notices = []
+    db.add_notice_handler(lambda it: notices.append(it.message_primary))
+    db.execute("CREATE INDEX i ON live.t (a)")
+    db.execute("DROP INDEX IF EXISTS i")
+    db.execute("BEGIN; DROP INDEX IF EXISTS i; DROP INDEX IF EXISTS trial.i; COMMIT")
+    assert ["live.i" in it for it in notices] == [True, True]
+    assert indexes(db) == ["live.i"]
 
 
 @pytest.mark.parametrize("table", ["jobs", "public.jobs", "jobs j", "JOBS", "alluvium.public.jobs"])

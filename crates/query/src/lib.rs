@@ -179,8 +179,8 @@ pub use statement::delete_keys::ResolvedKeys;
 pub use statement::describe::Described;
 pub use statement::grants::{AccessStatement, Password};
 pub use statement::history::{HistoryStatement, Restore};
-pub use statement::index::IndexStatement;
 pub use statement::index::tuning::{EVALUATION_COLUMNS, evaluated_key};
+pub use statement::index::{IndexStatement, Missed};
 pub use statement::key_update::KeyUpdate;
 pub use statement::literal_insert::LiteralInsert;
 pub use statement::modify::{

@@ -67,11 +67,14 @@ impl SqlExecutor {
                     None => Command::Maintenance(Maintenance::CreateIndex { dataset, index }),
                 }
             }
-            IndexStatement::Alter { name, table, change, if_exists, .. } => match table {
+            IndexStatement::Alter { name, table, missed, change, if_exists } => match table {
                 Some(dataset) => {
                     Command::Maintenance(Maintenance::AlterIndex { dataset, name, change })
                 }
-                None if if_exists => return done(at, 0),
+                None if if_exists => {
+                    self.notify(missed.notice);
+                    return done(at, 0);
+                }
                 None => {
                     let reason = IndexFault::NotFound;
                     return Err(Error::Rejected(Rejection::Index { name, reason }));
@@ -79,8 +82,12 @@ impl SqlExecutor {
             },
         };
         let index = self.proposer.propose(caller, command, &[]).await?.index;
-        self.session.iter().zip(notice).for_each(|(session, notice)| session.notify(notice));
+        self.notify(notice);
         done(index, 1)
+    }
+
+    pub(super) fn notify(&self, notice: Option<String>) {
+        self.session.iter().zip(notice).for_each(|(session, notice)| session.notify(notice));
     }
 
     /// Returns the step that turns Lance on for an index on a UUID column. For the other types,

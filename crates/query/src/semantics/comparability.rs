@@ -3,7 +3,10 @@
 //! DataFusion would take the number for a count of days or other units, so that `day < 20200101`,
 //! written without quotes, would be true for every date.
 
+use std::ops::RangeInclusive;
+
 use datafusion::arrow::datatypes::DataType;
+use datafusion::common::ScalarValue;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::Expr;
 
@@ -12,11 +15,19 @@ use super::rewrite::type_of;
 use crate::error::Error;
 use crate::functions::QUALIFIER;
 
+const MIXING: (&str, &str) = ("42804", "mixing");
+/// The numbers that look like `YYYYMMDD`. As counts of days they are beyond the year 29000.
+const WRITTEN_DATES: RangeInclusive<i64> = 10_000_101..=99_991_231;
+
 impl Scope<'_> {
     /// Checks a call that compares its arguments, or their elements, with one another.
     pub(super) fn check_comparing_call(&self, expr: &Expr) -> PlanResult<()> {
-        let Expr::ScalarFunction(call) = expr else { return Ok(()) };
+        let Expr::ScalarFunction(call) = expr else { return check_cast(expr) };
         let count = match call.name().trim_start_matches(QUALIFIER) {
+            "nvl2" => {
+                let results = call.args.iter().skip(1).map(|it| type_of(it, &self.schema));
+                return refuse_mixed(&Vec::from_iter(results), MIXING);
+            }
             "greatest" | "least" | "nullif" => call.args.len(),
             "array_except" | "array_has" | "array_has_all" | "array_has_any"
             | "array_intersect" | "array_position" | "array_positions" | "array_remove"
@@ -29,6 +40,21 @@ impl Scope<'_> {
     }
 }
 
+/// Refuses `20200101::date`, which has the same effect as the comparison without the cast.
+fn check_cast(expr: &Expr) -> PlanResult<()> {
+    if let Expr::Cast(cast) = expr
+        && *cast.field.data_type() == DataType::Date32
+        && let Some(literal) = cast.expr.as_literal().filter(|it| it.data_type().is_integer())
+        && let Ok(ScalarValue::Int64(Some(number))) = literal.cast_to(&DataType::Int64)
+        && WRITTEN_DATES.contains(&number)
+    {
+        let message =
+            format!("cannot cast the number {number} to a date; use quotes, as in '{number}'");
+        return Err(Error::refused("42846", message).into());
+    }
+    Ok(())
+}
+
 /// Checks the types of values that are compared with one another.
 pub(super) fn check<'a>(types: impl IntoIterator<Item = &'a DataType>) -> PlanResult<()> {
     refuse_mixed(types, ("42883", "comparing"))
@@ -36,7 +62,7 @@ pub(super) fn check<'a>(types: impl IntoIterator<Item = &'a DataType>) -> PlanRe
 
 /// Checks the results of a `CASE`, or a column of a union. A number would become a date there.
 pub(super) fn check_alternatives(values: &[Operand<'_>]) -> PlanResult<()> {
-    refuse_mixed(values.iter().map(|it| &it.data_type), ("42804", "mixing"))
+    refuse_mixed(values.iter().map(|it| &it.data_type), MIXING)
 }
 
 fn refuse_mixed<'a>(

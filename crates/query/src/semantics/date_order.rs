@@ -168,7 +168,7 @@ impl TypedLiterals {
 }
 
 /// Returns the error for a literal of stored SQL that may or may not be a date.
-pub(crate) fn ambiguous_literal(literal: &str, order: DateOrder) -> Error {
+fn ambiguous_literal(literal: &str, order: DateOrder) -> Error {
     unsupported(format!(
         "storing the ambiguous date '{literal}' while DateStyle is {}; write it as YYYY-MM-DD",
         order.name()

@@ -149,7 +149,7 @@ impl Planner {
                 let field = dataset.arrow.field_with_name(&column).expect("it is a column");
                 let text = match op {
                     AlterColumnOperation::SetDefault { mut value } => {
-                        stored((&column, field.data_type()), &mut value, within.0)?
+                        stored((&column, field.data_type()), &mut value, (self, within.0))?
                     }
                     _ => None,
                 };

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr as PlanExpr, Volatility};
 use datafusion::sql::sqlparser::ast::{
@@ -108,7 +109,7 @@ impl Planner {
     ) -> Result<Constraint, Error> {
         let (mut columns, mut expr) = (Vec::new(), expr);
         stored((table, scope), expr.clone(), &mut columns)?;
-        self.rewrite_row_dates((table, scope), &mut expr)?;
+        self.rewrite_dates((Some(table), scope), (&mut expr, &DataType::Boolean))?;
         let kind = ConstraintKind::Check(stored((table, scope), expr, &mut columns)?);
         let constraint = Constraint::new(String::new(), columns, kind);
         let query =

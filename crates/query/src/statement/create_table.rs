@@ -114,7 +114,7 @@ impl Planner {
         let likes = self.take_likes(&mut create, scope)?;
         let actions = take_actions(&mut create)?;
         let mut then = Vec::from_iter(actions.into_iter().map(|it| altering(&name, it, scope)));
-        let properties = take_properties(&mut create, scope)?;
+        let properties = take_properties(&mut create, (self, scope))?;
         let key_name = key_name(&create)
             .filter(|it| split(&name, scope).is_ok_and(|own| *it != format!("{}_pkey", own.1)));
         check_clauses(&create)?;
@@ -285,7 +285,10 @@ pub(super) fn name_calls(query: &mut Query) {
 
 /// Returns the declared types, the defaults and `ENFORCED`, and refuses other options.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
-fn take_properties(create: &mut CreateTable, scope: &QueryScope) -> Result<Vec<Property>, Error> {
+fn take_properties(
+    create: &mut CreateTable,
+    (planner, scope): (&Planner, &QueryScope),
+) -> Result<Vec<Property>, Error> {
     let (mode, mut properties) = (&scope.mode, Vec::new());
     for column in &mut create.columns {
         let name = &column.name.value;
@@ -301,7 +304,7 @@ fn take_properties(create: &mut CreateTable, scope: &QueryScope) -> Result<Vec<P
                 ColumnOption::Default(value) => {
                     let to = crate::lower::data_type(&column.data_type, mode.dialect)
                         .unwrap_or(DataType::Null);
-                    let stored = defaults::stored((name, &to), value, scope)?;
+                    let stored = defaults::stored((name, &to), value, (planner, scope))?;
                     properties
                         .extend(stored.map(|text| Property::Default(name.clone(), Some(text))));
                 }

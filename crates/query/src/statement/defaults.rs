@@ -22,11 +22,12 @@ use datafusion::sql::sqlparser::ast::{Expr, Value, VisitorMut};
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{DatasetKey, Object, Schema, SequenceDefault, SequenceId};
 
-use super::stored_dates::{rewrite_constant, rewrite_default};
+use super::stored_dates::{cast_to_dates, rewrite_constant};
 use super::values::is_default;
-use crate::error::{Error, invalid};
+use crate::error::{Error, invalid, unsupported};
 use crate::parse::walk::{Walk as _, WalkMut as _};
 use crate::parse::{has_subquery, parse_predicate};
+use crate::plan::Planner;
 use crate::plan::assignment::mark_single;
 
 /// The defaults of some columns of a table.
@@ -172,7 +173,11 @@ pub(super) fn resolve(
             .map_or_else(|| Ok(Expr::value(Value::Null)), |text| parsed(text, column, dialect))?;
         // The marker also keeps the style of the session from what it encloses.
         if style != TextStyle::default() && !matches!(value, Expr::Value(_)) {
-            *value = call(IN_DIALECT, vec![value.clone(), build::text(dialect.name())]);
+            let own = match style.date_order == DateOrder::default() {
+                true => value.clone(),
+                false => cast_to_dates(value.clone(), column.data_type()),
+            };
+            *value = call(IN_DIALECT, vec![own, build::text(dialect.name())]);
         }
     }
     Ok(())
@@ -182,7 +187,7 @@ pub(super) fn resolve(
 pub(super) fn stored(
     (column, to): (&str, &DataType),
     value: &mut Expr,
-    scope: &QueryScope,
+    (planner, scope): (&Planner, &QueryScope),
 ) -> Result<Option<String>, Error> {
     let mode = &scope.mode;
     let is_outside = |part: &Expr| {
@@ -193,7 +198,7 @@ pub(super) fn stored(
         let what = "cannot refer to a column, a subquery or a parameter";
         return Err(invalid(format!("the default of column {column:?} {what}")));
     }
-    rewrite_default(value, to, mode.style.date_order)?;
+    planner.rewrite_dates((None, scope), (value, to))?;
     if let Some(zone) = &mode.zone {
         add_offset(value, to, zone);
     }
@@ -222,9 +227,15 @@ pub(super) fn retyped(
     let (dialect, text) = Dialect::of_stored(stored);
     let old = parse_predicate(text)?.expr;
     let mut value = old.clone();
-    if from.is_string() {
-        // Text becomes a date as the values of the column do.
-        rewrite_constant(&mut value, holds_dates(to), scope.mode.style.date_order);
+    let order = scope.mode.style.date_order;
+    // Text becomes a date as the values of the column do.
+    let becomes_date = holds_dates(to) && !holds_dates(from);
+    if becomes_date && !rewrite_constant(&mut value, true, order) && order != DateOrder::default() {
+        return Err(unsupported(format!(
+            "converting the computed default {text} to a date while DateStyle is {}; \
+             drop the default first",
+            order.name()
+        )));
     }
     add_offset(&mut value, from, "UTC");
     let mut inner = &value;

@@ -54,7 +54,8 @@ impl Planner {
     ) -> Result<Constraint, Error> {
         let (column, mut read) = (spelled(&table.arrow, &column)?, Vec::new());
         checks::stored((table, scope), value.clone(), &mut read)?;
-        self.rewrite_row_dates((table, scope), &mut value)?;
+        let to = table.arrow.field_with_name(&column).expect("it is a column").data_type();
+        self.rewrite_dates((Some(table), scope), (&mut value, to))?;
         let properties =
             catalog::properties(scope.sources.view.as_ref(), &Object::Dataset(table.key()))?;
         let is_chained = |other: &Constraint| {
@@ -73,7 +74,6 @@ impl Planner {
         let formula = self.formula(&constraint, &table.schema, &properties.declared_types)?;
         let values =
             formula.evaluate(&RecordBatch::new_empty(alluvium_rows::to_arrow(formula.inputs())))?;
-        let to = table.arrow.field_with_name(&column).expect("it is a column").data_type();
         match formula.mode().assign(&values, to) {
             Err(reason) if !crate::vector::is_vector(to) => {
                 Err(Error::refused("42804", format!("generated column {column:?}: {reason}")))

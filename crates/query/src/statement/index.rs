@@ -25,6 +25,7 @@ mod reindex;
 pub(crate) mod tuning;
 
 use create::ParsedCreate;
+pub use lookup::Missed;
 use lookup::{Lookup, Purpose};
 use reindex::ParsedReindex;
 pub(super) use reindex::copy_of;
@@ -45,9 +46,8 @@ pub enum IndexStatement {
         name: String,
         /// Its table, unless the catalog has no such index.
         table: Option<DatasetKey>,
-        /// The schemas that were searched first. A transaction may have created the index in one
-        /// of them, which the catalog does not show.
-        missed: Vec<String>,
+        /// Where it was not found.
+        missed: Missed,
         /// What changes.
         change: IndexChange,
         /// Do nothing if there is no such index.
@@ -227,7 +227,7 @@ impl Planner {
                 let table = self.dataset(&table.into(), scope)?;
                 let all = catalog::indexes(scope.sources.view.as_ref(), table.key())?;
                 let table = all.iter().any(|it| it.name == name).then_some(table);
-                let index = NamedIndex { name, table, missed: Vec::new(), is_unique: false };
+                let index = NamedIndex { name, table, missed: Missed::default(), is_unique: false };
                 index.dropped(if_exists, scope)
             }
         }
@@ -250,7 +250,7 @@ impl Planner {
 struct NamedIndex {
     name: String,
     table: Option<DatasetAt>,
-    missed: Vec<String>,
+    missed: Missed,
     is_unique: bool,
 }
 

@@ -12,7 +12,8 @@ use alluvium_rows::cast::{DateOrder, holds_dates};
 use alluvium_types::Dialect;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::sql::sqlparser::ast::{
-    DataType as SqlType, Expr, TypedString, Value, ValueWithSpan, VisitMut, VisitorMut,
+    ArrayElemTypeDef, CastKind, DataType as SqlType, Expr, TimezoneInfo, TypedString, Value,
+    ValueWithSpan, VisitMut, VisitorMut,
 };
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -25,7 +26,7 @@ use crate::parse::statement::Statement;
 use crate::parse::walk::WalkMut as _;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
-use crate::semantics::date_order::{TypedLiterals, ambiguous_literal};
+use crate::semantics::date_order::TypedLiterals;
 use crate::semantics::typed_plan;
 use crate::snapshot::DatasetAt;
 
@@ -60,17 +61,19 @@ impl Planner {
         Ok(())
     }
 
-    /// Rewrites the ambiguous dates in an expression over the rows of a table.
-    pub(super) fn rewrite_row_dates(
+    /// Rewrites the ambiguous dates in an expression of type `to`, which may read a row of a table.
+    pub(super) fn rewrite_dates(
         &self,
-        (table, scope): (&DatasetAt, &QueryScope),
-        expr: &mut Expr,
+        (table, scope): (Option<&DatasetAt>, &QueryScope),
+        (expr, to): (&mut Expr, &DataType),
     ) -> Result<(), Error> {
-        if scope.mode.style.date_order == DateOrder::default() {
+        let order = scope.mode.style.date_order;
+        if order == DateOrder::default() || rewrite_constant(expr, holds_dates(to), order) {
             return Ok(());
         }
-        let rows = Rows::of(build::table(exact_name(table.name()), None));
-        let query = scope.derive(rows.select(vec![build::item(expr.clone(), "value")]));
+        let rows = table.map(|it| Rows::of(build::table(exact_name(it.name()), None)));
+        let value = build::item(cast_to_dates(expr.clone(), to), "value");
+        let query = scope.derive(rows.unwrap_or_default().select(vec![value]));
         let literals = self.typed_literals(&query, &Arc::new(scope.clone()))?;
         each_string(expr, &mut |text| literals.rewrite(text))
     }
@@ -89,20 +92,23 @@ impl Planner {
     }
 }
 
-/// Rewrites the ambiguous dates of a new default for a column of type `to`.
-pub(super) fn rewrite_default(
-    value: &mut Expr,
-    to: &DataType,
-    order: DateOrder,
-) -> Result<(), Error> {
-    if order == DateOrder::default() || rewrite_constant(value, holds_dates(to), order) {
-        return Ok(());
+/// Spells out the conversion that storing a value in a column of dates or timestamps implies.
+pub(super) fn cast_to_dates(value: Expr, column: &DataType) -> Expr {
+    fn sql_type(column: &DataType) -> Option<SqlType> {
+        match column {
+            DataType::Date32 | DataType::Date64 => Some(SqlType::Date),
+            DataType::Timestamp(_, None) => Some(SqlType::Timestamp(None, TimezoneInfo::None)),
+            DataType::Timestamp(_, Some(_)) => Some(SqlType::Timestamp(None, TimezoneInfo::Tz)),
+            DataType::List(element) => {
+                let element = Box::new(sql_type(element.data_type())?);
+                Some(SqlType::Array(ArrayElemTypeDef::SquareBracket(element, None)))
+            }
+            _ => None,
+        }
     }
-    value.walk_all(&mut Constants(order));
-    each_string(value, &mut |text| match order.unambiguous(text) {
-        Some(_) => Err(ambiguous_literal(text, order)),
-        None => Ok(()),
-    })
+    let Some(data_type) = sql_type(column) else { return value };
+    let (kind, expr) = (CastKind::Cast, Box::new(value));
+    Expr::Cast { kind, expr, data_type, array: false, format: None }
 }
 
 /// Returns whether a value is a string within any casts. Rewrites it if it is read as a date, by
@@ -129,18 +135,6 @@ pub(super) fn rewrite_constant(value: &mut Expr, is_date: bool, order: DateOrder
         *text = rewritten;
     }
     true
-}
-
-/// Rewrites the strings that are cast to dates.
-struct Constants(DateOrder);
-
-impl VisitorMut for Constants {
-    type Break = ();
-
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        rewrite_constant(expr, false, self.0);
-        ControlFlow::Continue(())
-    }
 }
 
 fn string_of(value: &mut Value) -> Option<&mut String> {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray as _, ListArray, StringArray};
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
+use chrono::NaiveDate;
 
 use super::{ArrayLiteral, datetime_text, strict};
 
@@ -45,7 +46,7 @@ impl DateOrder {
     }
 
     /// Rewrites a date, a timestamp or an array literal of them, if its meaning depends on the
-    /// order. A date that is invalid in this order stays invalid.
+    /// order. A date that is invalid in this order stays invalid, and recognizable in its error.
     #[must_use]
     pub fn unambiguous(self, text: &str) -> Option<String> {
         if !text.trim_start().starts_with('{') {
@@ -111,6 +112,14 @@ impl DateOrder {
             }
             _ => return None,
         };
+        if let [year, month, day] = &fields[..] {
+            let date = || {
+                NaiveDate::from_ymd_opt(year.parse().ok()?, month.parse().ok()?, day.parse().ok()?)
+            };
+            if !is_before_christ && date().is_none() {
+                return Some(format!("{text} ({})", self.name()));
+            }
+        }
         let (mut rewritten, mut end) = (String::new(), 0);
         for (number, field) in numbers.iter().zip(fields) {
             let start = number.as_ptr().addr() - text.as_ptr().addr();
@@ -138,6 +147,8 @@ mod tests {
             (Ymd, "99-Jan-08", Some("1999-Jan-08")),
             (Dmy, "08-Jan-99", Some("1999-Jan-08")),
             (Dmy, "{03/04/2024,NULL}", Some("{\"2024-04-03\",NULL}")),
+            (Dmy, "04/13/24", Some("04/13/24 (DMY)")),
+            (Dmy, "04/13/24 (DMY)", None),
             (Dmy, "2024-03-04", None),
             (Ymd, "Jan 8, 2024", None),
             (Dmy, "today", None),

@@ -160,7 +160,7 @@ impl Transaction {
                 change: IndexChange::Drop,
                 if_exists,
             }) => {
-                return Ok(("DROP INDEX", self.drop_index(name, (table, &missed), if_exists)?));
+                return Ok(("DROP INDEX", self.drop_index(name, (table, missed), if_exists)?));
             }
             Change::History(_) | Change::Catalog(_) => {
                 return Err(unsupported(
@@ -223,11 +223,7 @@ impl Transaction {
                 let lance = self.executor.lance_step(&table, &index)?;
                 let notice = crate::sql::indexes::notice_of(&index);
                 self.push(Step::CreateIndex(table.record.dataset, index))?;
-                self.executor
-                    .session
-                    .iter()
-                    .zip(notice)
-                    .for_each(|(session, it)| session.notify(it));
+                self.executor.notify(notice);
                 lance.map_or(Ok(()), |step| self.push(step))?;
             }
             DdlAction::Warn(warning) => {

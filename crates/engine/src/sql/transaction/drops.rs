@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use alluvium_query::Missed;
 use alluvium_state_machine::{Preview, catalog};
 use alluvium_types::{
     DatasetKey, Definition, Drop, IndexFault, LogIndex, Object, Rejection, SequenceChange, Step,
@@ -61,25 +62,34 @@ impl Transaction {
     pub(super) fn drop_index(
         &mut self,
         name: String,
-        (table, missed): (Option<DatasetKey>, &[String]),
+        (table, missed): (Option<DatasetKey>, Missed),
         if_exists: bool,
     ) -> Result<u64, Error> {
         let created = |step: &Step| {
             let Step::CreateIndex(table, index) = step else { return None };
             (index.name.as_ref() == Some(&name)).then_some(*table)
         };
-        let (view, mut own) = (self.catalog(), Vec::new());
+        let (view, mut own, mut elsewhere) = (self.catalog(), Vec::new(), Vec::new());
         for dataset in self.steps.iter().filter_map(|it| created(&it.step)) {
             let Some(record) = catalog::dataset(&view, dataset, LogIndex::MAX)? else { continue };
             let schema = catalog::index_schema(&view, &record)?.unwrap_or("public");
-            own.extend(missed.iter().position(|it| it == schema).map(|nth| (nth, dataset)));
+            match missed.schemas.iter().position(|it| it == schema) {
+                Some(nth) => own.push((nth, dataset)),
+                None => elsewhere.push(dataset),
+            }
+        }
+        if let ([only], None, true) = (&elsewhere[..], table, missed.is_everywhere) {
+            own.push((usize::MAX, *only));
         }
         match (own.into_iter().min_by_key(|(nth, _)| *nth), table) {
             (Some((_, dataset)), _) => self.steps.retain(|it| created(&it.step) != Some(dataset)),
             (None, Some(dataset)) => {
                 self.push(Step::Define(Definition::DropIndex(dataset, name)))?
             }
-            (None, None) if if_exists => return Ok(0),
+            (None, None) if if_exists => {
+                self.executor.notify(missed.notice);
+                return Ok(0);
+            }
             (None, None) => {
                 return Err(Error::Rejected(Rejection::Index {
                     name,

@@ -22,8 +22,20 @@ pub(super) struct Lookup {
     /// The name within its schema.
     pub(super) name: String,
     pub(super) found: Option<IndexEntry>,
+    pub(super) missed: Missed,
+}
+
+/// Where a lookup did not find an index. A transaction may have created it in such a place, which
+/// the catalog does not show.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Missed {
     /// The schemas that were searched in vain, in order.
-    pub(super) missed: Vec<String>,
+    pub schemas: Vec<String>,
+    /// Whether all other schemas were searched after those.
+    pub is_everywhere: bool,
+    /// What to tell the user if the statement does nothing: that another schema has the name.
+    pub notice: Option<String>,
 }
 
 impl Purpose {
@@ -68,6 +80,7 @@ pub(super) fn find(
     let on_path = missed.iter().enumerate().find_map(|(nth, it)| Some((nth, within(it, &name)?)));
     let mut found = on_path.map(|(_, index)| index);
     missed.truncate(on_path.map_or(usize::MAX, |(nth, _)| nth));
+    let mut missed = Missed { schemas: missed, ..Missed::default() };
     if found.is_none() && written.parts.len() == 1 {
         // As for a table, `"s.i"` is another name of `s.i`. Released versions generate such names.
         let dotted = name.split_once('.');
@@ -75,7 +88,11 @@ pub(super) fn find(
         if found.is_none() && purpose.searches_everywhere(scope) {
             // Released versions too drop a unique index only if it is on the search path.
             found = only(&all, &name)?.filter(|it| !it.is_unique || purpose == Purpose::Reindex);
+            missed.is_everywhere = true;
         }
+        missed.notice = all.iter().find(|it| found.is_none() && it.name == name).map(|it| {
+            format!("index {name:?} is not on the search path; did you mean {}.{name}?", it.schema)
+        });
     }
     let name = found.map_or(name, |it| it.name.clone());
     Ok(Lookup { name, found: found.cloned(), missed })
