@@ -74,10 +74,9 @@ def plan_pair(model: Model, ours: Table, theirs: Table, merge: Merge) -> None:
         if is_reshaped(base, ours.now) or is_reshaped(base, theirs.now):
             raise Conflict(f"the key, a type or a NOT NULL of {ours.name} was changed")
         merge.changed[theirs] = merge_states(base, ours.now, theirs.now)
-        new = (it for it in ours.now.generated if not by_id(base, it))
-        if ours.now.constraints - base.constraints or any(
-            not theirs.now.column(it.name) for it in new
-        ):
+        new = {it.name for it in ours.now.generated if not by_id(base, it)}
+        new -= {it.name for it in theirs.now.generated if not by_id(base, it)}
+        if new or ours.now.constraints - base.constraints:
             if bag(theirs.now.rows, base.columns) != bag(base.rows, base.columns):
                 raise Conflict(f"{ours.name} got a constraint, and was written to on main")
             merge.may_conflict |= theirs.writes != ours.writes_of_origin or is_erased

@@ -178,7 +178,7 @@ TYPES = [
     ),
     Change(
         "convert_date",
-        "ColumnChange::Type",
+        "ColumnChange::Type ColumnChange::Computed",
         f"{ALTER} ALTER day TYPE INT USING extract(day FROM day)",
         lambda t: t.convert("day", INT, lambda it: int(it[-2:])),
         subject="day",

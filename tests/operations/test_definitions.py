@@ -215,6 +215,46 @@ def test_every_using_reads_the_row_before_the_statement(table, actions, row):
     assert table.run(f"ALTER TABLE {{t}} {actions}; SELECT * FROM {{t}}") == [row]
 
 
+@pytest.mark.parametrize(
+    ("actions", "row"),
+    [
+        ("DROP c, ALTER b TYPE TEXT USING c", (1, "3")),
+        ("DROP c, ADD c INT DEFAULT 9, ALTER b TYPE TEXT USING c", (1, "3", 9)),
+        ("ALTER a TYPE TEXT, ADD d INT DEFAULT 4, ALTER b TYPE INT USING a + d", ("1", 5, 3, 4)),
+        ("ALTER a TYPE TEXT, RENAME b TO d, ALTER d TYPE INT USING a + d", ("1", 3, 3)),
+        ("ALTER a TYPE INT USING c, RENAME c TO d, ALTER b TYPE INT USING a", (3, 1, 3)),
+        (
+            "ALTER a TYPE TEXT, ALTER b SET DEFAULT 0, ALTER b TYPE SMALLINT USING b + a",
+            ("1", 3, 3),
+        ),
+        (
+            """ALTER a TYPE INT USING 7, ADD d INT GENERATED ALWAYS AS (a + 1) STORED, ADD e INT,
+            ALTER b TYPE INT USING a""",
+            (7, 1, 3, 8, None),
+        ),
+    ],
+)
+def test_using_combines_with_other_actions(table, actions, row):
+    table.run("CREATE TABLE {t} (a INT, b INT DEFAULT 99999, c INT)")
+    table.run("INSERT INTO {t} VALUES (1, 2, 3)")
+    assert table.run(f"ALTER TABLE {{t}} {actions}; SELECT * FROM {{t}}") == [row]
+
+
+def test_a_column_is_converted_after_the_drop_of_its_generated_column(table):
+    table.run(
+        "CREATE TABLE {t} (a INT, b INT, twice INT GENERATED ALWAYS AS (2 * b) STORED);"
+        "INSERT INTO {t} VALUES (1, 2);"
+        "ALTER TABLE {t} ALTER a TYPE TEXT, DROP twice, ALTER b TYPE TEXT USING a + b"
+    )
+    assert table.run("SELECT * FROM {t}") == [("1", "3")]
+
+
+def test_using_is_refused_for_a_name_that_changes_its_meaning(table):
+    table.run("CREATE TABLE {t} (a INT, b INT)")
+    swap = "ALTER TABLE {t} DROP b, ADD b TEXT, ALTER b TYPE INT USING b::int"
+    assert "also drops" in table.fails(errors.FeatureNotSupported, swap)
+
+
 def test_a_column_is_not_converted_twice(table):
     table.run("CREATE TABLE {t} (a INT)")
     twice = "ALTER TABLE {t} ALTER a TYPE INT USING a + 1, ALTER a TYPE INT USING a + 1"

@@ -197,6 +197,92 @@ def test_an_ambiguous_erasure_is_refused_until_the_obstacle_is_gone(lake, reason
     assert lake.rows(f"{t} WHERE id = '7'") == []
 
 
+@pytest.mark.parametrize(
+    ("old", "values", "new", "key"),
+    [
+        ("TIMESTAMP", ("2024-01-01 00:00", "2024-01-01 09:00"), "DATE", "2024-01-01"),
+        ("NUMERIC(9,2)", ("1.2", "1.4"), "INT", "1"),
+        ("TEXT", ("2", "01"), "INT", "1"),
+    ],
+)
+def test_a_lossy_cast_takes_no_other_row(lake, old, values, new, key):
+    t = f"l_{old[:3].lower()}"
+    lake.run(f"""
+        CREATE TABLE {t} (id {old} PRIMARY KEY, note TEXT);
+        INSERT INTO {t} VALUES ('{values[0]}', 'kept'), ('{values[1]}', 'other');
+        CREATE TABLE {t}_new CLONE {t}; DELETE FROM {t}_new WHERE note = 'other';
+        ALTER TABLE {t}_new ALTER id TYPE {new} USING id::{new}""")
+    assert "cast to an erased key" in lake.server.failure("erase", f"{t}_new", "--key", key)
+    assert len(lake.rows(t)) == 2
+    lake.run(f"DELETE FROM {t} WHERE note = 'other'")
+    forget_history(lake, t, f"{t}_new")
+    lake.erase(f"{t}_new", key)
+
+
+def forget_history(lake, *tables):
+    for table in tables:
+        for command in "seal", "compact", "expire":
+            lake.server.cli(command, table)
+
+
+@pytest.mark.parametrize(
+    ("new", "using"),
+    [("INT", "id + 1"), ("INT", "3 - id"), ("BIGINT", "id + 1"), ("TEXT", "(id + 1)::text")],
+)
+def test_keys_that_using_changed_are_refused_in_the_table_and_its_clone(lake, new, using):
+    t = f"u_{new.lower()}{len(using)}{using[0]}".replace("(", "")
+    lake.run(f"""
+        CREATE TABLE {t} (id INT PRIMARY KEY, note TEXT);
+        INSERT INTO {t} VALUES (1, 'qzx-{t}'), (2, 'bo'); CREATE TABLE {t}_old CLONE {t};
+        ALTER TABLE {t} ALTER id TYPE {new} USING {using}""")
+    assert "changed together" in lake.server.failure("erase", t, "--key", "2")
+    forget_history(lake, t)
+    for table, key in (t, "2"), (f"{t}_old", "1"):
+        assert f"{t}_old" in lake.server.failure("erase", table, "--key", key)
+    lake.run(f"DELETE FROM {t}_old")
+    forget_history(lake, f"{t}_old")
+    lake.erase(t, "2")
+    assert [note for _, note in lake.rows(t)] == ["bo"]
+    assert lake.files_with(f"qzx-{t}") == []
+
+
+def test_computed_keys_are_refused_in_a_clone_whose_rows_resemble_no_other(lake):
+    lake.run("""
+        CREATE TABLE shifted (id INT PRIMARY KEY, note TEXT);
+        INSERT INTO shifted VALUES (1, 'ann'), (2, 'bo'); CREATE TABLE shifted_old CLONE shifted;
+        UPDATE shifted SET note = upper(note); ALTER TABLE shifted ALTER id TYPE INT USING id + 1;
+        CREATE TABLE shifted_new CLONE shifted""")
+    forget_history(lake, "shifted", "shifted_new")
+    for table in "shifted", "shifted_old", "shifted_new":
+        assert "were computed" in lake.server.failure("erase", table, "--key", "2")
+    lake.run("DROP TABLE shifted PURGE")
+    assert "shifted_old" in lake.server.failure("erase", "shifted_new", "--key", "2")
+    assert lake.rows("shifted_old") == [(1, "ann"), (2, "bo")]
+    lake.run("DROP TABLE shifted_old PURGE")
+    lake.erase("shifted_new", "2")
+    assert lake.rows("shifted_new") == [(3, "BO")]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "ALTER TABLE @ ALTER n TYPE INT USING n + 1",
+        "ALTER TABLE @ ALTER id TYPE BIGINT USING id::bigint",
+        "BEGIN; ALTER TABLE @ ALTER id TYPE BIGINT; INSERT INTO @ VALUES (5, 1); COMMIT",
+        "ALTER TABLE @ ALTER id TYPE BIGINT; DELETE FROM @ WHERE id = 3",
+    ],
+    ids=len,
+)
+def test_a_conversion_that_keeps_the_keys_is_no_obstacle(lake, change):
+    t = f"k{len(change)}"
+    lake.run(f"""
+        CREATE TABLE {t} (id INT PRIMARY KEY, n INT); INSERT INTO {t} VALUES (1, 1), (2, 2), (3, 3);
+        CREATE TABLE {t}_old CLONE {t}; INSERT INTO {t} VALUES (4, 1)""")
+    lake.run(change.replace("@", t))
+    lake.erase(t, "1")
+    assert lake.rows(f"{t}_old") == [(2, 2), (3, 3)]
+
+
 def test_an_erasure_that_cannot_finish_blocks_no_other_and_names_its_obstacle(serve):
     lake = Lake(serve())
     server = lake.server
@@ -206,11 +292,13 @@ def test_an_erasure_that_cannot_finish_blocks_no_other_and_names_its_obstacle(se
     (path,) = server.data.rglob("0-*.parquet")
     intact = path.read_bytes()
     path.write_bytes(bytes(len(intact)))
-    stuck = server.cli("erase", "bad", "--key", "1", "--no-wait")["id"]
+    stuck = server.cli("erase", "bad", "--key", "1", "--key", "60", "--no-wait")["id"]
     lake.run("CREATE TABLE good (id INT PRIMARY KEY); INSERT INTO good VALUES (1), (2)")
     lake.erase("good", "1")
     # A key outside the bounds of the file, in the same table.
-    assert server.cli("erase", "bad", "--key", "50")["state"] == "complete"
+    assert server.cli("erase", "bad", "--key", "50")["unreached"] == []
+    shared = server.cli("erase", "bad", "--key", "60")
+    assert shared["unreached"] == [f"erasure {stuck}: it has the same key until it is complete"]
 
     def alarm():
         return str([it for it in server.cli("status")["alarms"] if it["object"] == "job erase"])
@@ -219,6 +307,7 @@ def test_an_erasure_that_cannot_finish_blocks_no_other_and_names_its_obstacle(se
     path.write_bytes(intact)
     server.cli("erase", "status", str(stuck), "--wait")
     wait_for(alarm, "[]")
+    assert server.cli("erase", "verify", str(shared["id"]))["unreached"] == []
     assert lake.rows("bad") == lake.rows("good") == [(2,)]
 
 

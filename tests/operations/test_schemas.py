@@ -63,7 +63,8 @@ def test_a_table_can_be_purged_after_its_schema_was_dropped(node):
 
 def test_a_table_of_public_is_not_undropped_into_a_later_schema(node):
     db = admin(node)
-    run(db, f"""CREATE TABLE "tax.due" (n int); DROP TABLE "tax.due"; CREATE SCHEMA tax; {grant("tax")}""")
+    run(db, 'CREATE TABLE "tax.due" (n int); DROP TABLE "tax.due"')
+    run(db, f"CREATE SCHEMA tax; {grant('tax')}")
     with pytest.raises(psycopg.Error, match="under the grants"):
         db.execute("UNDROP TABLE tax.due")
 
@@ -71,7 +72,8 @@ def test_a_table_of_public_is_not_undropped_into_a_later_schema(node):
 def test_a_merge_replaces_a_schema_and_ends_its_grants(node):
     db = admin(node)
     run(db, f"CREATE SCHEMA ops; CREATE TABLE ops.old (n int); {grant('ops')}; CREATE BRANCH redo")
-    run(admin(node, "redo"), "DROP SCHEMA ops CASCADE; CREATE SCHEMA ops; CREATE TABLE ops.keys (n int)")
+    redo = admin(node, "redo")
+    run(redo, "DROP SCHEMA ops CASCADE; CREATE SCHEMA ops; CREATE TABLE ops.keys (n int)")
     db.execute("MERGE BRANCH redo")
     assert db.execute("SELECT count(*) FROM ops.keys").fetchall() == [(0,)]
     denial(node, "SELECT * FROM ops.keys")
@@ -79,12 +81,33 @@ def test_a_merge_replaces_a_schema_and_ends_its_grants(node):
 
 def test_a_merge_puts_no_table_into_a_schema_that_main_has_replaced_and_granted(node):
     db = admin(node)
-    run(db, f"CREATE SCHEMA law; CREATE BRANCH late; DROP SCHEMA law; CREATE SCHEMA law; {grant('law')}")
+    run(db, "CREATE SCHEMA law; CREATE BRANCH late; DROP SCHEMA law")
+    run(db, f"CREATE SCHEMA law; {grant('law')}")
     run(admin(node, "late"), "CREATE TABLE law.cases (n int)")
     with pytest.raises(psycopg.Error, match="replaced its schema"):
         db.execute("MERGE BRANCH late")
     run(db, "REVOKE SELECT ON ALL TABLES IN SCHEMA law FROM clerk; MERGE BRANCH late")
     denial(node, "SELECT * FROM law.cases")
+
+
+def test_a_merge_puts_no_table_into_a_schema_that_main_has_also_created_and_granted(node):
+    db = admin(node)
+    db.execute("CREATE BRANCH twin")
+    run(admin(node, "twin"), "CREATE SCHEMA med; CREATE TABLE med.files (n int)")
+    run(db, f"CREATE SCHEMA med; {grant('med')}")
+    with pytest.raises(psycopg.Error, match="both have created its schema"):
+        db.execute("MERGE BRANCH twin")
+    run(db, "REVOKE SELECT ON ALL TABLES IN SCHEMA med FROM clerk; MERGE BRANCH twin")
+    denial(node, "SELECT * FROM med.files")
+
+
+def test_an_undrop_does_not_undo_a_revocation(node):
+    db, revoke = admin(node), "REVOKE ALL ON ALL TABLES IN SCHEMA old FROM clerk"
+    run(db, "CREATE SCHEMA old; CREATE TABLE old.t (n int); GRANT SELECT ON old.t TO clerk")
+    db.execute("DROP TABLE old.t")
+    with pytest.raises(psycopg.Error, match=r"grant on the dropped table old\.t"):
+        db.execute(revoke)
+    run(db, f"PURGE TABLE old.t; {revoke}")
 
 
 def test_no_refusal_names_a_hidden_table(node):

@@ -129,6 +129,8 @@ impl Identity {
                 transaction.steps.iter().try_for_each(|step| match step {
                     Step::Unchanged { .. } | Step::AllUnchanged(_) | Step::NotErased { .. } | Step::Report(_) => Ok(()),
                     Step::Define(Definition::EnforceKeysByDefault(_) | Definition::SetDialect(_)) => self.check_role(Role::Admin),
+                    // During an upgrade, a delete by key has this condition.
+                    Step::Define(Definition::ExpectTable { dataset, .. }) => self.check_writer(*dataset),
                     Step::Create(_)
                     | Step::CreateWith(_)
                     | Step::CreateIndex(..)

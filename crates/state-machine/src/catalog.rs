@@ -94,7 +94,9 @@ pub use namespace_identity::{NamespaceId, is_granted, undrop_fault};
 pub(crate) use namespace_identity::{namespace_id, namespace_id_key};
 pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use results::session_result;
-pub use schema_history::{SchemaEntry, SchemaHistory, encode_alike};
+pub use schema_history::{
+    ComputedColumn, SchemaEntry, SchemaHistory, computed_columns, encode_alike,
+};
 pub use search::{
     active_profile, all_indexes, index_named, index_schema, indexes, profile_options, profiles,
     tables_with_index, trials, tuning, usable_indexes,

@@ -167,11 +167,13 @@ pub enum Table {
     /// All [`crate::record::Dependency`]s of a dropped table, by dataset; absent without any. Latest
     /// only.
     Dependency = 76,
+    /// All [`crate::catalog::ComputedColumn`]s, by dataset; absent without any. Latest only.
+    ComputedColumn = 77,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 76] = [
+    pub const ALL: [Self; 77] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -248,6 +250,7 @@ impl Table {
         Self::RetiredSequence,
         Self::FormerDefinition,
         Self::Dependency,
+        Self::ComputedColumn,
     ];
 
     /// Returns the byte that stands for the table in stored keys.

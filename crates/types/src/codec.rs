@@ -355,9 +355,15 @@ fn version_of_step(step: &Step) -> u16 {
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
         Step::CreateIndex(_, index) => index.format(),
         Step::Reshape(crate::Reshape {
-            change: Some(crate::ColumnChange::Enforced(_)), ..
+            change: Some(crate::ColumnChange::Enforced(_) | crate::ColumnChange::Computed(..)),
+            ..
         }) => DEPENDENCY_FORMAT,
         Step::Define(Definition::Sequence(_, crate::SequenceChange::ExpectNotPast(_))) => {
+            DEPENDENCY_FORMAT
+        }
+        Step::Define(Definition::PutQueryView { view, .. })
+            if crate::Dialect::of_stored_query(&view.query).1.is_some() =>
+        {
             DEPENDENCY_FORMAT
         }
         Step::Adopt(_)

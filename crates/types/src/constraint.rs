@@ -119,6 +119,9 @@ pub enum ColumnChange {
     /// Sets whether writes must keep the key unique. The proposer has checked the rows. It needs
     /// entry format 15.
     Enforced(bool),
+    /// As [`Self::Type`], where the new values are not just the old ones after a cast. It needs
+    /// entry format 15.
+    Computed(String, DataType),
 }
 
 impl Reshape {
@@ -131,6 +134,7 @@ impl Reshape {
             Some(
                 ColumnChange::Nullable(_, false)
                     | ColumnChange::Type(..)
+                    | ColumnChange::Computed(..)
                     | ColumnChange::Key { .. }
             )
         )

@@ -2,8 +2,10 @@
 
 use bincode::{Decode, Encode};
 
-/// Precedes stored SQL of the PostgreSQL dialect. No other stored SQL begins with a comment.
+/// Precedes stored SQL of the PostgreSQL dialect. The SQL itself never begins with a comment.
 const POSTGRESQL_PREFIX: &str = "/* postgresql */ ";
+/// Enclose the time zone of a view, between the dialect's prefix and the query.
+const ZONE_MARKS: (&str, &str) = ("/* time zone ", " */ ");
 
 /// The types, names and results that SQL has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Encode, Decode)]
@@ -47,6 +49,23 @@ impl Dialect {
     pub fn of_stored(text: &str) -> (Self, &str) {
         text.strip_prefix(POSTGRESQL_PREFIX)
             .map_or((Self::Alluvium, text), |sql| (Self::Postgresql, sql))
+    }
+
+    /// Returns the text to store for a view's query. A time zone needs entry format 15.
+    #[must_use]
+    pub fn stored_query(self, zone: Option<&str>, sql: &str) -> String {
+        let (start, end) = ZONE_MARKS;
+        zone.map_or_else(|| self.stored(sql), |it| self.stored(&format!("{start}{it}{end}{sql}")))
+    }
+
+    /// Returns the dialect, the time zone and the SQL of a view's stored query.
+    #[must_use]
+    pub fn of_stored_query(text: &str) -> (Self, Option<&str>, &str) {
+        let (dialect, text) = Self::of_stored(text);
+        match text.strip_prefix(ZONE_MARKS.0).and_then(|rest| rest.split_once(ZONE_MARKS.1)) {
+            Some((zone, sql)) => (dialect, Some(zone), sql),
+            None => (dialect, None, text),
+        }
     }
 }
 

@@ -97,7 +97,12 @@ mod slow {
 
     #[test]
     fn row_check() {
-        pytest(&["test_row_check.py", "-k", "not quick"]);
+        pytest(&["test_row_check.py", "test_rejects.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn upgrade_window() {
+        pytest(&["test_upgrade_window.py", "-k", "not quick"]);
     }
 
     #[test]

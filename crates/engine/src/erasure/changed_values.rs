@@ -1,7 +1,7 @@
 //! Refuses an erasure whose rows once had another value in the key columns, which it would miss or
 //! mistake for another row's (ADR 0086). Such versions of a row are told by their other columns.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_materialize::row_indexes;
 use alluvium_parquet::row_hashes;
@@ -28,33 +28,109 @@ struct Row {
     is_erased: bool,
 }
 
+/// The [`Row::rest`] and [`Row::key`] of some rows.
+type Sample = BTreeSet<(u128, Option<Vec<u8>>)>;
+
 /// Some rows of a table, and the columns by which they are compared.
 struct Side<'a> {
     table: &'a Covered,
     sources: Vec<(&'a Source, &'a Schema)>,
-    /// The highest index of those rows.
+    /// The lowest and the highest index of those rows.
+    from: LogIndex,
     upto: LogIndex,
     compared: &'a Schema,
 }
 
-impl Eraser {
-    pub(super) async fn check_key_values(
-        &self,
-        table: &Covered,
-        request: &Request,
-    ) -> Result<(), Error> {
-        let mut changes = BTreeSet::new();
-        for pair in table.history.entries.windows(2) {
-            if let [Some(old), Some(new)] = [0, 1].map(|it| table.with_requested(&pair[it].schema))
-                && !encode_alike(old.key_fields(), new.key_fields())
+/// An entry that may have given the request's columns other values in a table.
+pub(super) struct Conversion<'a> {
+    table: &'a Covered,
+    before: &'a SchemaEntry,
+    after: &'a SchemaEntry,
+    /// Whether the keys have kept their encoding: their types are the same, or wider.
+    is_alike: bool,
+}
+
+impl<'a> Conversion<'a> {
+    pub(super) fn all(table: &'a Covered) -> Vec<Self> {
+        let (history, mut changes) = (&table.history, BTreeMap::new());
+        for pair in history.entries.windows(2) {
+            let [Some(old), Some(new)] = [0, 1].map(|it| table.with_requested(&pair[it].schema))
+            else {
+                continue;
+            };
+            let (old, new) = (old.key_fields(), new.key_fields());
+            // A `USING` that keeps the type leaves only an equal version, whichever column it is for.
+            if pair[0].schema == pair[1].schema
+                || old.iter().zip(&new).any(|(old, new)| old.data_type != new.data_type)
             {
-                changes.insert(pair[1].since);
+                *changes.entry(pair[1].since).or_insert(true) &= encode_alike(old, new);
             }
         }
-        for at in changes {
-            let before = table.history.at(LogIndex(at.0.saturating_sub(1)));
-            if let (Some(before), Some(after)) = (before, table.history.at(at)) {
-                Box::pin(self.check_conversion(table, request, (before, after))).await?;
+        let conversion = |(at, is_alike): (LogIndex, bool)| {
+            let (before, after) = (history.at(LogIndex(at.0.saturating_sub(1)))?, history.at(at)?);
+            Some(Self { table, before, after, is_alike })
+        };
+        changes.into_iter().filter_map(conversion).collect()
+    }
+
+    /// Returns its index, if it has changed the encoding and a source is from that time or later.
+    pub(super) fn cast_at(&self, source: &Source) -> Option<LogIndex> {
+        (!self.is_alike && self.after.version <= source.version()).then_some(self.after.since)
+    }
+
+    /// Returns whether it is that of the entry at an index, and its table has the rows from before.
+    pub(super) fn can_be_checked_at(&self, index: LogIndex) -> bool {
+        self.after.since == index && !self.earlier_rows(self.table).is_empty()
+    }
+
+    /// Returns the rows from before it that its table, or a relative, still has.
+    fn earlier_rows(&self, holder: &'a Covered) -> Vec<(&'a Source, &'a Schema)> {
+        let mut rows = holder.rows();
+        rows.retain(|(it, own)| {
+            it.version() <= self.before.version
+                && self.table.history.get(it.version()) == Some(*own)
+                && self.before.schema.can_read(own)
+        });
+        rows
+    }
+
+    /// Returns the tables whose earlier rows are compared with the converted ones.
+    fn holders(&self, tables: &'a [Covered]) -> Vec<&'a Covered> {
+        let (table, at) = (self.table, self.after.since);
+        if self.earlier_rows(table).is_empty() {
+            // Its history has expired, but a clone may have them.
+            return tables.iter().filter(|it| it.history.root == table.history.root).collect();
+        }
+        // A widening without `USING` rewrites no rows.
+        let is_rewrite =
+            !self.is_alike || table.sources.iter().any(|it| it.may_be_truncated_at(at));
+        Vec::from_iter(is_rewrite.then_some(table))
+    }
+
+    fn refusal(&self, holder: &Covered, keyed: &Schema) -> Error {
+        let (columns, at) = (listed(keyed), self.after.since);
+        let change = format!("were changed together with their type, at index {at}");
+        match holder.record.dataset == self.table.record.dataset {
+            true => holder.ambiguity(&format!("the values of {columns} {change}")),
+            false => holder.refusal(&format!(
+                "it has rows from before the values of {columns} in table \"{}\" {change}; in one \
+                 of the two, delete the rows, compact the table and expire its history, or purge it",
+                self.table.record.name
+            )),
+        }
+    }
+}
+
+impl Eraser {
+    /// Checks one of the covered `tables`.
+    pub(super) async fn check_key_values(
+        &self,
+        (table, tables): (&Covered, &[Covered]),
+        request: &Request,
+    ) -> Result<(), Error> {
+        for conversion in Conversion::all(table) {
+            for holder in conversion.holders(tables) {
+                Box::pin(self.check_conversion(&conversion, holder, request)).await?;
             }
         }
         for entry in table.history.entries.iter().filter(|it| it.schema.key_columns.is_empty()) {
@@ -63,47 +139,89 @@ impl Eraser {
         Ok(())
     }
 
-    /// Requires that a change of the key's type has only cast the keys of the erased rows, and of
-    /// those that look like them.
+    /// Requires that a conversion has only cast the keys of the erased rows, and of those that look
+    /// like them. `holder` has the earlier rows.
     async fn check_conversion(
         &self,
-        table: &Covered,
+        conversion: &Conversion<'_>,
+        holder: &Covered,
         request: &Request,
-        (before, after): (&SchemaEntry, &SchemaEntry),
     ) -> Result<(), Error> {
+        let &Conversion { table, before, after, is_alike } = conversion;
         let Some(keyed) = table.with_requested(&after.schema) else { return Ok(()) };
-        let compared = other_columns(&keyed, &before.schema);
-        let (mut earlier, mut converted) = (table.rows(), table.rows());
-        earlier.retain(|(it, own)| it.version() <= before.version && before.schema.can_read(own));
+        let (compared, upto) = (&other_columns(&keyed, &before.schema), after.since);
+        let (earlier, mut converted) = (conversion.earlier_rows(holder), table.rows());
         converted.retain(|(it, _)| it.version() == after.version);
-        if earlier.is_empty() {
+        if earlier.is_empty() || converted.is_empty() {
             return Ok(());
         }
-        let side = |sources| Side { table, sources, upto: after.since, compared: &compared };
-        let (earlier, converted) = (side(earlier), side(converted));
-        let mut erased = self.erased_rows(&earlier, request).await?;
-        erased.extend(self.erased_rows(&converted, request).await?);
+        let is_own = holder.record.dataset == table.record.dataset;
+        // After a widening, a compaction also writes earlier rows in the new version.
+        let from = if is_alike && !is_own { upto } else { LogIndex(0) };
+        let earlier = Side { table: holder, sources: earlier, from: LogIndex(0), upto, compared };
+        let converted = Side { table, sources: converted, from, upto, compared };
+        // Rows that resemble no earlier one are new, unless other columns were converted too. A clone
+        // also lacks those that were written after it was made.
+        let allows_new = !is_own || (is_alike && after.version.0 == before.version.0 + 1);
+        let unexplained = self.unexplained((&earlier, &converted), request, allows_new).await?;
+        if unexplained.is_empty()
+            || (is_alike && self.keeps_keys((&earlier, &converted), request, unexplained).await?)
+        {
+            return Ok(());
+        }
+        Err(conversion.refusal(holder, &keyed))
+    }
+
+    /// Returns the converted rows that are erased or look like an erased one, and that the earlier
+    /// side lacks.
+    async fn unexplained(
+        &self,
+        (earlier, converted): (&Side<'_>, &Side<'_>),
+        request: &Request,
+        allows_new: bool,
+    ) -> Result<Sample, Error> {
+        let mut erased = self.erased_rows(earlier, request).await?;
+        erased.extend(self.erased_rows(converted, request).await?);
+        let (mut found, mut known) = (Sample::new(), BTreeSet::new());
         if erased.is_empty() {
-            return Ok(());
+            return Ok(found);
         }
-        let mut unexplained = BTreeSet::new();
         let mut add = |row: Row| {
-            if row.is_erased || (unexplained.len() < SAMPLED_ROWS_MAX && erased.contains(&row.rest))
-            {
-                unexplained.insert((row.rest, row.key));
+            if row.is_erased || (found.len() < SAMPLED_ROWS_MAX && erased.contains(&row.rest)) {
+                found.insert((row.rest, row.key));
             }
         };
-        self.read_side(&converted, request, &mut add).await?;
-        let mut explain = |row: Row| _ = unexplained.remove(&(row.rest, row.key));
-        self.read_side(&earlier, request, &mut explain).await?;
-        match unexplained.is_empty() {
-            true => Ok(()),
-            false => Err(table.ambiguity(&format!(
-                "the values of {} were changed together with their type, at index {}",
-                listed(&keyed),
-                after.since
-            ))),
-        }
+        self.read_side(converted, request, &mut add).await?;
+        let mut explain = |row: Row| {
+            known.extend(erased.contains(&row.rest).then_some(row.rest));
+            found.remove(&(row.rest, row.key));
+        };
+        self.read_side(earlier, request, &mut explain).await?;
+        found.retain(|(rest, _)| !allows_new || known.contains(rest));
+        Ok(found)
+    }
+
+    /// Returns whether a conversion was that of another column: among some of its rows, all keys
+    /// are earlier ones, and not all other values are.
+    async fn keeps_keys(
+        &self,
+        (earlier, converted): (&Side<'_>, &Side<'_>),
+        request: &Request,
+        mut sample: Sample,
+    ) -> Result<bool, Error> {
+        let mut add = |row: Row| {
+            if sample.len() < SAMPLED_ROWS_MAX {
+                sample.insert((row.rest, row.key));
+            }
+        };
+        self.read_side(converted, request, &mut add).await?;
+        let (mut rests, mut keys): (BTreeSet<_>, BTreeSet<_>) = sample.into_iter().unzip();
+        let mut explain = |row: Row| {
+            rests.remove(&row.rest);
+            keys.remove(&row.key);
+        };
+        self.read_side(earlier, request, &mut explain).await?;
+        Ok(keys.is_empty() && !rests.is_empty())
     }
 
     /// Requires that no erased row of a version without a key was a row with NULL in its place.
@@ -122,7 +240,8 @@ impl Eraser {
         let has_columns = |own: &Schema| other_columns(&keyed, own) == compared;
         let mut later = table.rows();
         later.retain(|(it, own)| entry.version <= it.version() && has_columns(own));
-        let side = |sources| Side { table, sources, upto: LogIndex::MAX, compared: &compared };
+        let (from, upto) = (LogIndex(0), LogIndex::MAX);
+        let side = |sources| Side { table, sources, from, upto, compared: &compared };
         let (with_null, later, mut is_filled) = (side(with_null), side(later), false);
         let erased = self.erased_rows(&later, request).await?;
         let mut find = |row: Row| is_filled |= row.key.is_none() && erased.contains(&row.rest);
@@ -156,6 +275,7 @@ impl Eraser {
     ) -> Result<(), Error> {
         for &(source, schema) in &side.sources {
             let keyed = side.table.with_requested(schema);
+            let from = if source.is_loaded_at(side.from) { 0 } else { side.from.0 };
             let mut each = |batch: &RecordBatch| {
                 let mut keys = vec![None; batch.num_rows()];
                 if let Some(keyed) = &keyed {
@@ -164,7 +284,7 @@ impl Eraser {
                 let rows = hashes(batch, schema, side.compared)?.into_iter().zip(keys);
                 for ((rest, key), index) in rows.zip(row_indexes(batch)?) {
                     let is_erased = key.as_ref().is_some_and(|key| request.keys.contains(key));
-                    if *index <= side.upto.0 {
+                    if (from..=side.upto.0).contains(index) {
                         visit(Row { rest, key, is_erased });
                     }
                 }

@@ -6,11 +6,13 @@
 
 mod changed_values;
 mod check;
+mod computed_keys;
 mod hidden;
 mod holders;
 mod job;
 mod leftovers;
 mod listing;
+mod lossy_casts;
 mod objects;
 mod plan;
 pub(crate) mod progress;

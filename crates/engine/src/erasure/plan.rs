@@ -9,6 +9,7 @@ use alluvium_types::{Command, ErasureChange, ErasureTarget, LogIndex};
 use arrow::array::RecordBatch;
 
 use super::Eraser;
+use super::computed_keys::check_computed_keys;
 use super::request::Request;
 use super::scope::{self, Covered, refusal};
 use super::stored_rows::{Source, may_have};
@@ -66,6 +67,8 @@ impl Eraser {
         }
         let mut targets = Vec::new();
         for family in &families {
+            check_computed_keys(self.cx.view(), family, named.record.dataset)?;
+            Box::pin(self.check_casts(family, &request)).await?;
             targets.extend(Box::pin(self.targets(family, &request)).await?);
         }
         let derived = targets.iter().flat_map(|target| target.keys.iter().flatten());
@@ -79,7 +82,7 @@ impl Eraser {
         let erased = ErasedKeys::new(Some(targets.clone()), &request.keys);
         let tables = Vec::from_iter(families.into_iter().flatten());
         for table in &tables {
-            Box::pin(self.check_key_values(table, &request)).await?;
+            Box::pin(self.check_key_values((table, &tables), &request)).await?;
             // No tombstone could hide the rows from the writes that copy them.
             let is_keyless = table.history.present().schema.key_columns.is_empty();
             if is_keyless
@@ -107,7 +110,7 @@ impl Eraser {
     ) -> Result<ErasureChange, Error> {
         let (dataset, salt) = (named.record.dataset, random_bytes());
         let newest = ErasureChange::BeginWithTargets { dataset, salt, seen, targets };
-        if self.proposer.can_erase_across_keys().await? {
+        if self.proposer.can_record_dependencies().await? {
             return Ok(newest);
         }
         for table in tables {

@@ -1,12 +1,13 @@
 //! What clients see of an erasure.
 
 use alluvium_materialize::object_key;
-use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{ErasedFile, ErasureRecord};
+use alluvium_state_machine::{RowValues, catalog};
 use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{CatalogFault, LogIndex, Rejection, Role, bucket_of};
 
 use super::Eraser;
+use super::progress::overlap;
 use crate::error::Error;
 use crate::holders::Holder;
 
@@ -149,6 +150,7 @@ impl Eraser {
                         places.insert(UNRECORDED.to_owned());
                     }
                 }
+                H::Records(RowValues::ErasureKeys) => places.extend(self.overtaken(id, record)?),
                 // They have fields of their own.
                 H::Backups => {}
                 H::Log | H::Snapshots | H::SetAside | H::MetadataFiles | H::Records(_) => {}
@@ -157,6 +159,21 @@ impl Eraser {
             }
         }
         Ok(places.into_iter().collect())
+    }
+
+    /// Describes the earlier erasures that still have one of its keys in the metadata.
+    fn overtaken(&self, id: LogIndex, record: &ErasureRecord) -> Result<Vec<String>, Error> {
+        let (view, mut places) = (self.cx.view(), Vec::new());
+        let mut earlier = catalog::erasure_queue(view)?;
+        earlier.retain(|(other, it)| *other < id && overlap(record, it));
+        for (other, _) in earlier {
+            let Some(keys) = catalog::erasure_keys(view, other)? else { continue };
+            let hashes = catalog::erasure_hashes(view, id)?;
+            if keys.iter().any(|key| hashes.contains(&record.hash(key))) {
+                places.push(format!("erasure {other}: it has the same key until it is complete"));
+            }
+        }
+        Ok(places)
     }
 
     /// Returns the members that the stage of an erasure waits for.

@@ -70,9 +70,7 @@ impl Request {
         if self.fits(keyed) {
             return KeyEncoder::new(keyed)?.encode_present_rows(batch, visit);
         }
-        let schema = batch.schema();
-        let places = keyed.key_columns.iter().map(|name| schema.index_of(name));
-        let keys = batch.project(&places.collect::<Result<Vec<_>, _>>()?)?;
+        let keys = key_columns(keyed, batch)?;
         // A cast fails as a whole, so a range with a bad value is halved.
         let mut ranges = vec![(0, keys.num_rows())];
         while let Some((first, rows)) = ranges.pop() {
@@ -96,6 +94,15 @@ impl Request {
         self.encoder.encode_present_rows(&keys, visit)
     }
 
+    /// Returns whether key columns keep their values when cast to the requested types and back.
+    pub(super) fn casts_back(&self, keys: &RecordBatch) -> bool {
+        keys.columns().iter().zip(self.arrow.fields()).all(|(values, field)| {
+            let there = cast(values.as_ref(), field.data_type());
+            let back = there.and_then(|it| cast(it.as_ref(), values.data_type()));
+            back.is_ok_and(|it| it.to_data() == values.to_data())
+        })
+    }
+
     /// Classifies each row. `keyed` is their version with the request's columns as its key, if it
     /// has them.
     pub(super) fn classify(
@@ -111,4 +118,11 @@ impl Request {
         }
         Ok(rows)
     }
+}
+
+/// Returns the key columns of `keyed`, in key order.
+pub(super) fn key_columns(keyed: &Schema, batch: &RecordBatch) -> Result<RecordBatch, RowsError> {
+    let schema = batch.schema();
+    let places = keyed.key_columns.iter().map(|name| schema.index_of(name));
+    Ok(batch.project(&places.collect::<Result<Vec<_>, _>>()?)?)
 }

@@ -4,7 +4,7 @@ use alluvium_materialize::{KeyBounds, read_delta, scan_file};
 use alluvium_state_machine::View;
 use alluvium_state_machine::catalog::{self, RowSelector};
 use alluvium_state_machine::record::{DeltaRecord, FileContent, FileRecord, FileState};
-use alluvium_types::{DatasetKey, LogIndex, Rejection, Schema, SchemaVersion};
+use alluvium_types::{DatasetKey, FileId, LogIndex, Rejection, Schema, SchemaVersion};
 use arrow::array::RecordBatch;
 
 use super::Eraser;
@@ -55,6 +55,20 @@ impl Source {
             Self::File(file) => file.schema_version,
             Self::Delta { delta, .. } => delta.schema_version,
         }
+    }
+
+    /// Returns whether a truncation has removed its rows, possibly that of the entry at an index.
+    pub(super) fn may_be_truncated_at(&self, index: LogIndex) -> bool {
+        match self {
+            Self::File(file) => file.reserved_by == Some(FileId(index.0)),
+            Self::Delta { is_live, .. } => !is_live,
+        }
+    }
+
+    /// Returns whether the entry at an index has committed it as a finished file, whose rows have
+    /// earlier indexes.
+    pub(super) fn is_loaded_at(&self, index: LogIndex) -> bool {
+        matches!(self, Self::File(file) if file.folded_to == index)
     }
 
     /// Returns whether its statistics allow a NULL in a key column of `keyed`.

@@ -44,7 +44,7 @@ impl Proposer {
 
 /// Returns the steps of a transaction, or the one that does what a change of the catalog does.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no type and free no name")]
-fn steps_of(command: &Command) -> Cow<'_, [Step]> {
+pub(super) fn steps_of(command: &Command) -> Cow<'_, [Step]> {
     let step = match command {
         Command::Transaction(transaction)
         | Command::Keyed(KeyedWrite { write: RowWrite::Transaction(transaction), .. }) => {

@@ -20,6 +20,7 @@ use alluvium_types::{
 use futures::future::join_all;
 
 use crate::error::Error;
+use crate::log::dependents::steps_of;
 use crate::log::proposer::Proposer;
 
 const REPLY_MAX: Duration = Duration::from_secs(1);
@@ -95,7 +96,8 @@ impl Proposer {
         Ok(IDENTITY_FORMAT <= self.usable_format()?)
     }
 
-    pub(crate) async fn can_erase_across_keys(&self) -> Result<bool, Error> {
+    /// Returns whether commands of format 15 can be proposed.
+    pub(crate) async fn can_record_dependencies(&self) -> Result<bool, Error> {
         Box::pin(self.refresh_format()).await?;
         Ok(DEPENDENCY_FORMAT <= self.usable_format()?)
     }
@@ -146,17 +148,38 @@ impl Proposer {
     }
 
     /// Raises a single node to format 15 before a change of which that records more. One below 14
-    /// keeps its way back, unless the command ends that or replaces the properties of a table.
+    /// keeps its way back, unless the command ends that, replaces the properties of a table, or
+    /// creates a schema that a dropped table could be taken to belong to.
     pub(crate) async fn raise_before(&self, command: &Command) -> Result<(), Error> {
         if !self.cx.is_single_node() || !alters_catalog(command) {
             return Ok(());
         }
         let format = self.cluster_format()?.max(command.format());
-        if format == IDENTITY_FORMAT || (format == DEFINITION_FORMAT && alters_table(command)) {
+        if format == IDENTITY_FORMAT
+            || (format == DEFINITION_FORMAT
+                && (alters_table(command) || self.reuses_schema_name(command)?))
+        {
             self.who.check_permitted(command)?;
             Box::pin(self.require_format(DEPENDENCY_FORMAT)).await?;
         }
         Ok(())
+    }
+
+    /// Returns whether a command creates a schema whose name a dropped table has or gets as a prefix.
+    fn reuses_schema_name(&self, command: &Command) -> Result<bool, Error> {
+        let steps = steps_of(command);
+        for step in steps.iter() {
+            let Step::Define(Definition::CreateSchema(name)) = step else { continue };
+            let is_dropped =
+                |it: &Step| matches!(it, Step::Define(Definition::DropSchema(old)) if old == name);
+            let (prefix, trash) = (format!("{name}."), catalog::trash(self.cx.view())?);
+            if steps.iter().any(is_dropped)
+                || trash.iter().any(|(table, _)| self.cx.name_of(*table).starts_with(&prefix))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Makes sure that the cluster format here is as high as it can be now.

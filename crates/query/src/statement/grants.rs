@@ -348,5 +348,16 @@ fn refuse_single_grants(user: &str, schema: &str, scope: &QueryScope) -> Result<
             )));
         }
     }
+    // An undrop would bring these back.
+    for (key, trashed) in catalog::trash(view)? {
+        if trashed.grants.iter().any(|(holder, ..)| *holder == name)
+            && let Some(table) = catalog::dataset(view, key, LogIndex::MAX)?.map(|it| it.name)
+            && crate::schemas::split(table.as_str(), scope)?.0 == schema
+        {
+            return Err(invalid(format!(
+                "user {user} has a grant on the dropped table {table}; purge that table first, undrop it and revoke the grant, or keep it with REVOKE .. ON SCHEMA"
+            )));
+        }
+    }
     Ok(())
 }

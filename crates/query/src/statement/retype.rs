@@ -15,6 +15,7 @@ use super::ddl::{DdlAction, Reshaping};
 use super::{defaults, exact_name, spelled};
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::build::{self, Rows};
+use crate::parse::walk::Walk;
 use crate::parse::{has_subquery, normalized};
 use crate::plan::Planner;
 use crate::plan::assignment::mark_single;
@@ -40,6 +41,15 @@ impl Retype {
         Some(Self { column: column_name.clone(), to: data_type.clone(), using: using.clone() })
     }
 
+    /// Returns whether the new values are the old ones, cast to the new type.
+    fn only_casts(&self) -> bool {
+        let is_column = |value: &Expr| matches!(value, Expr::Identifier(name) if normalized(name) == normalized(&self.column));
+        self.using.as_ref().is_none_or(|value| {
+            is_column(value)
+                || matches!(value, Expr::Cast { expr, data_type, .. } if *data_type == self.to && is_column(expr))
+        })
+    }
+
     /// Returns the actions of a statement, if they are converted in one pass over the rows.
     pub(super) fn all(operations: &[AlterTableOperation]) -> Option<Vec<Self>> {
         let is_alone = operations.len() == 1;
@@ -50,28 +60,93 @@ impl Retype {
     }
 }
 
-/// Returns the steps for several actions. They run in order, except that every `USING` must read
-/// the rows as they were: those run together, in place of the first change of a type.
+/// Returns the steps for several actions. Every `USING` must read the rows as they were, so those
+/// run together. An action written before the last of them runs first, unless it has to wait.
 pub(super) fn in_order(
     table: &str,
     mut actions: Vec<AlterTableOperation>,
     scope: &QueryScope,
 ) -> Result<Vec<DdlAction>, Error> {
     let has_using = |it: &AlterTableOperation| Retype::of(it).is_some_and(|it| it.using.is_some());
-    let first = actions.iter().position(|it| Retype::of(it).is_some());
     let alone = |action| altering_together(table, vec![action], scope);
-    let Some((first, last)) = first.zip(actions.iter().rposition(has_using)) else {
+    let Some(last) = actions.iter().rposition(has_using) else {
         return Ok(actions.into_iter().map(alone).collect());
     };
-    let retypes = actions[first..=last].iter().filter_map(Retype::of);
-    check_once(&Vec::from_iter(retypes.map(|it| normalized(&it.column))))?;
     let later = actions.split_off(last + 1);
-    let (converted, between): (Vec<_>, Vec<_>) =
-        actions.split_off(first).into_iter().partition(has_using);
-    let (removals, between): (Vec<_>, Vec<_>) = between.into_iter().partition(is_removal);
-    let before = actions.into_iter().chain(removals).map(alone);
-    let after = between.into_iter().chain(later).map(alone);
-    Ok(before.chain([altering_together(table, converted, scope)]).chain(after).collect())
+    let retypes = Vec::from_iter(actions.iter().filter_map(Retype::of));
+    check_once(&Vec::from_iter(retypes.iter().map(|it| normalized(&it.column))))?;
+    let values = Vec::from_iter(retypes.into_iter().filter_map(|it| it.using));
+    let (mut before, mut converted, mut after) = (Vec::new(), Vec::new(), Vec::new());
+    // The columns that the actions in `converted` and `after` change.
+    let mut changed = Vec::new();
+    for action in actions {
+        let own = columns_of(&action);
+        let repeated = own.iter().find(|it| changed.contains(*it));
+        if has_using(&action) {
+            if let Some(column) = repeated {
+                let what = "in a statement that also drops, adds or renames it";
+                return Err(unsupported(format!("converting column {column:?} {what}")));
+            }
+            converted.push(action);
+        } else if !is_removal(&action)
+            && (repeated.is_some()
+                || reads(&action, &changed)
+                || must_wait(&action, (&values, converted.len()), &after))
+        {
+            after.push(action);
+        } else {
+            before.push(action);
+            continue;
+        }
+        changed.extend(own);
+    }
+    let (before, after) = (before.into_iter().map(alone), after.into_iter().chain(later));
+    let together = altering_together(table, converted, scope);
+    Ok(before.chain([together]).chain(after.map(alone)).collect())
+}
+
+/// Returns whether an action on other columns than the changed ones still has to follow the
+/// conversion. The first `earlier` of the `USING` values, and `waiting`, are written before it.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others may involve any column")]
+fn must_wait(
+    action: &AlterTableOperation,
+    (values, earlier): (&[Expr], usize),
+    waiting: &[AlterTableOperation],
+) -> bool {
+    use AlterTableOperation as Op;
+    let is_read_by = |values: &[Expr]| values.iter().any(|it| reads(it, &columns_of(action)));
+    match action {
+        Op::AlterColumn { .. } => Retype::of(action).is_some(),
+        Op::DropColumn { .. } => is_read_by(values),
+        Op::RenameColumn { .. } => is_read_by(&values[..earlier]),
+        // New columns keep their order.
+        Op::AddColumn { .. } => waiting.iter().any(|it| matches!(it, Op::AddColumn { .. })),
+        _ => 0 < earlier || !waiting.is_empty(),
+    }
+}
+
+/// Returns the names of the columns that an action adds, alters, renames or drops.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others change no column")]
+fn columns_of(action: &AlterTableOperation) -> Vec<String> {
+    use AlterTableOperation as Op;
+    match action {
+        Op::AddColumn { column_def, .. } => vec![normalized(&column_def.name)],
+        Op::AlterColumn { column_name, .. } => vec![normalized(column_name)],
+        Op::DropColumn { column_names, .. } => column_names.iter().map(normalized).collect(),
+        Op::RenameColumn { old_column_name, new_column_name } => {
+            vec![normalized(old_column_name), normalized(new_column_name)]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns whether an expression in a part of the statement names one of the columns.
+fn reads(part: &impl Walk, columns: &[String]) -> bool {
+    let is_listed = |name: &Ident| columns.contains(&normalized(name));
+    part.any_expr(|expr| {
+        matches!(expr, Expr::Identifier(name) if is_listed(name))
+            || matches!(expr, Expr::CompoundIdentifier(names) if names.iter().any(is_listed))
+    })
 }
 
 /// Returns whether an action removes something that could refuse a conversion.
@@ -107,7 +182,10 @@ impl Planner {
         let columns = retypes.iter().map(|it| spelled(&table.arrow, &it.column));
         let columns = columns.collect::<Result<Vec<_>, _>>()?;
         check_once(&columns)?;
-        for (column, Retype { to, using, .. }) in columns.into_iter().zip(retypes) {
+        for (column, retype) in columns.into_iter().zip(retypes) {
+            let change =
+                if retype.only_casts() { ColumnChange::Type } else { ColumnChange::Computed };
+            let Retype { to, using, .. } = retype;
             check_text_search(old.declared_types.get(&column), &to)?;
             let altered =
                 ColumnDef { name: build::name(&column), data_type: to, options: Vec::new() };
@@ -126,7 +204,7 @@ impl Planner {
                 mark_single(&mut value, &new);
                 values.push((column.clone(), value));
             }
-            changes.push(ColumnChange::Type(column, field.data_type));
+            changes.push(change(column, field.data_type));
         }
         let rows = (!values.is_empty()).then(|| scope.derive(converted(table, &values)));
         let (table, change) = (table.name().to_owned(), changes.remove(0));

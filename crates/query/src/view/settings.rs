@@ -19,23 +19,15 @@ use alluvium_types::Dialect;
 use super::query::QueryViewTable;
 use crate::mode::{SqlMode, zone_named_by};
 
-const ZONE_START: &str = "/* time zone ";
-const ZONE_END: &str = " */ ";
-
 /// Returns the text to store for the query of a view.
 pub(crate) fn stored_query(mode: &SqlMode, sql: &str) -> String {
-    match &mode.zone {
-        Some(zone) => mode.dialect.stored(&format!("{ZONE_START}{zone}{ZONE_END}{sql}")),
-        None => mode.dialect.stored(sql),
-    }
+    mode.dialect.stored_query(mode.zone.as_deref(), sql)
 }
 
 /// Returns the mode and the SQL of a stored query.
 pub(crate) fn of_stored_query(text: &str) -> (SqlMode, &str) {
-    let (dialect, text) = Dialect::of_stored(text);
-    let marked = text.strip_prefix(ZONE_START).and_then(|rest| rest.split_once(ZONE_END));
-    let zone = marked.map(|(zone, _)| zone.into());
-    (SqlMode { dialect, zone, ..SqlMode::default() }, marked.map_or(text, |(_, sql)| sql))
+    let (dialect, zone, sql) = Dialect::of_stored_query(text);
+    (SqlMode { dialect, zone: zone.map(Into::into), ..SqlMode::default() }, sql)
 }
 
 /// Makes a session plan and optimize in a mode.

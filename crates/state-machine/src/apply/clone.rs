@@ -48,6 +48,9 @@ pub(super) fn create(
     for (key, schema) in draft.view().scan_prefix(Table::Schema, &Key::dataset(source), read_at)? {
         draft.put_bytes(Table::Schema, key.with_dataset(dataset), schema);
     }
+    let mut computed = catalog::computed_columns(draft.view(), source)?;
+    computed.retain(|it| it.version <= then.schema_version);
+    properties::put_unless_default(draft, Table::ComputedColumn, Key::dataset(dataset), &computed)?;
     let counters = copy_rows(draft, (source, read_at), dataset, at.is_none())?;
     draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
     let own = catalog::schema(draft.view(), dataset, then.schema_version, LogIndex::MAX)?;

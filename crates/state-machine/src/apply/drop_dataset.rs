@@ -72,7 +72,13 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
             draft.delete(table, key);
         }
     }
-    for table in [Table::Personal, Table::Rewritten, Table::InheritedIndex, Table::Dependency] {
+    for table in [
+        Table::Personal,
+        Table::Rewritten,
+        Table::InheritedIndex,
+        Table::Dependency,
+        Table::ComputedColumn,
+    ] {
         if draft.view().get(table, &prefix)?.is_some() {
             draft.delete(table, prefix.clone());
         }

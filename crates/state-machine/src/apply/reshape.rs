@@ -43,7 +43,7 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Reshape) -> Result<(),
         Some(ColumnChange::Nullable(column, is_allowed)) => {
             field_of(&mut schema, column)?.nullable = *is_allowed;
         }
-        Some(ColumnChange::Type(column, to)) => {
+        Some(ColumnChange::Type(column, to) | ColumnChange::Computed(column, to)) => {
             let field = field_of(&mut schema, column)?;
             let id = field.id;
             field.data_type = to.clone();
@@ -66,8 +66,14 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Reshape) -> Result<(),
     }
     let object = Object::Dataset(dataset);
     properties::put(draft, &object, &own)?;
-    evolve::replace_schema(draft, table, &schema, next_field)?;
-    if let Some(ColumnChange::Type(..)) = command.change {
+    let version = evolve::replace_schema(draft, table, &schema, next_field)?;
+    if let Some(ColumnChange::Computed(column, _)) = &command.change {
+        let mut all = catalog::computed_columns(draft.view(), dataset)?;
+        let column = field_of(&mut schema, column)?.id;
+        all.push(catalog::ComputedColumn { column, version, at: draft.index });
+        draft.put(Table::ComputedColumn, Key::dataset(dataset), &all)?;
+    }
+    if let Some(ColumnChange::Type(..) | ColumnChange::Computed(..)) = command.change {
         // The layout must suit the new type.
         properties::set(
             draft,

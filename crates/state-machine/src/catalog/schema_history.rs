@@ -3,10 +3,11 @@
 //! A clone numbers its new columns on its own, so an id alone can mean different columns in two
 //! relatives. The identity of a column is its id together with its first name.
 
-use alluvium_types::{DataType, DatasetKey, Field, LogIndex, Schema, SchemaVersion};
+use alluvium_types::{DataType, DatasetKey, Field, FieldId, LogIndex, Schema, SchemaVersion};
+use bincode::{Decode, Encode};
 
 use crate::record::DatasetRecord;
-use crate::view::{View, ViewError};
+use crate::view::{View, ViewError, record_at};
 use crate::{Key, Table};
 
 /// One version of a table's schema.
@@ -18,6 +19,30 @@ pub struct SchemaEntry {
     pub since: LogIndex,
     /// Its columns and key.
     pub schema: Schema,
+}
+
+/// A conversion after which the values of a column are unrelated to the earlier ones. A clone
+/// inherits those of its source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct ComputedColumn {
+    /// The column.
+    pub column: FieldId,
+    /// The first schema version with the new values.
+    pub version: SchemaVersion,
+    /// The index of the conversion.
+    pub at: LogIndex,
+}
+
+/// Returns the conversions of a table that computed a column, since format 15.
+///
+/// # Errors
+/// A local fault.
+pub fn computed_columns(
+    view: &dyn View,
+    table: DatasetKey,
+) -> Result<Vec<ComputedColumn>, ViewError> {
+    let found = record_at(view, Table::ComputedColumn, &Key::dataset(table), LogIndex::MAX)?;
+    Ok(found.unwrap_or_default())
 }
 
 /// The schema versions of a table.

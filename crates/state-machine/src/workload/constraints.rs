@@ -39,6 +39,9 @@ impl Workload {
                     is_on if DEPENDENCY_FORMAT <= self.format && index.0.is_multiple_of(3) => {
                         ColumnChange::Enforced(is_on)
                     }
+                    _ if DEPENDENCY_FORMAT <= self.format && index.0.is_multiple_of(5) => {
+                        ColumnChange::Computed(column(), alluvium_types::DataType::Utf8)
+                    }
                     is_on => ColumnChange::Nullable(column(), is_on),
                 });
                 vec![Step::Reshape(Reshape { dataset, change })]
@@ -47,20 +50,7 @@ impl Workload {
                 let (keys, since) = (KeySet { dataset, hashes: vec![7] }, LogIndex(index.0 / 2));
                 vec![Step::LockRows(RowLocks { keys, mode, since })]
             }
-            (4, _) => {
-                return Ok(Command::Maintenance(Maintenance::Lock(AdvisoryLocks {
-                    holder: self.prng.below(3).into(),
-                    serial: index.0,
-                    is_holding: self.prng.one_in(4),
-                    locks: self
-                        .prng
-                        .one_in(2)
-                        .then_some((AdvisoryKey::One(1), mode))
-                        .into_iter()
-                        .collect(),
-                    lease_ms: 30_000,
-                })));
-            }
+            (4, _) => return Ok(self.advisory_locks(mode, index)),
             (_, None) => {
                 let name = format!("numbers{}", sequence.0).parse().expect("the name is legal");
                 let default = SequenceDefault::new(sequence, None).stored();
@@ -88,5 +78,17 @@ impl Workload {
             }
         };
         Ok(Command::Transaction(Transaction { steps }))
+    }
+
+    fn advisory_locks(&mut self, mode: LockMode, index: LogIndex) -> Command {
+        let (holder, is_holding) = (self.prng.below(3).into(), self.prng.one_in(4));
+        let lock = self.prng.one_in(2).then_some((AdvisoryKey::One(1), mode));
+        Command::Maintenance(Maintenance::Lock(AdvisoryLocks {
+            holder,
+            serial: index.0,
+            is_holding,
+            locks: lock.into_iter().collect(),
+            lease_ms: 30_000,
+        }))
     }
 }

@@ -49,5 +49,5 @@ pub use scrub::{ScrubReport, check_file, scrub};
 pub use seal::seal;
 pub use slice::{SortCache, write_slice};
 pub use sweep::{leave, sweep};
-pub use tombstones::TombstoneIndex;
+pub use tombstones::{TombstoneIndex, row_indexes};
 pub use verify::{Damage, DatasetReport, verify_dataset};

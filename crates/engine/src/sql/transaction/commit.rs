@@ -38,6 +38,7 @@ impl Transaction {
             self.check_appended().await?;
             Box::pin(self.drop_ended()).await?;
             self.depend_on_changes().await?;
+            Box::pin(self.check_positions()).await?;
             self.note_counters()?;
             // A backfill of concurrent rows could take values beyond the noted positions.
             if !self.pending.counters.is_empty() {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use alluvium_query::{Counter, NewSequence};
-use alluvium_state_machine::catalog;
+use alluvium_state_machine::{Preview, catalog};
 use alluvium_types::{
     Definition, Object, Property, SequenceChange, SequenceDefault, SequenceId, SequencePosition,
     Step,
@@ -79,6 +79,24 @@ impl Transaction {
             self.steps.insert(0, CatalogStep { step, is_temporary: false, ends_at_commit: false });
         }
         Arc::make_mut(&mut self.pending).counters.insert(id, Counter::new(position));
+        Ok(())
+    }
+
+    /// Checks the conditions on positions here if the cluster is being upgraded, and the log cannot.
+    pub(super) async fn check_positions(&mut self) -> Result<(), Error> {
+        let is_condition = |it: &CatalogStep| {
+            matches!(sequence_of(&it.step), Some((_, SequenceChange::ExpectNotPast(_))))
+        };
+        let proposer = &self.executor.proposer;
+        if !self.steps.iter().any(is_condition) || proposer.can_record_dependencies().await? {
+            return Ok(());
+        }
+        let mut preview = Preview::new(proposer.linearizable().await?);
+        for condition in self.steps.extract_if(.., |it| is_condition(it)) {
+            if let Some(rejection) = preview.apply(proposer.names(), &condition.step)? {
+                return Err(Error::Rejected(rejection));
+            }
+        }
         Ok(())
     }
 

@@ -162,6 +162,14 @@ impl Planner<'_> {
                 report.conflict(reason, Some(schema.to_owned()));
                 return Ok(false);
             }
+            let own = self.state.branch_namespaces.get(schema);
+            if own.is_some_and(|it| it.base.is_none())
+                && catalog::is_granted(&self.merged(), schema)?
+            {
+                let reason = "both have created its schema, and main has granted a role on its own";
+                report.conflict(reason, Some(schema.to_owned()));
+                return Ok(false);
+            }
         }
         match self.try_step(step)? {
             Some(Rejection::NameTaken { is_view: false, .. }) => {
