@@ -195,7 +195,7 @@ TYPES = [
         "convert_to_same_type",
         "ColumnChange::Type",
         f"{ALTER} ALTER n TYPE INT USING n + 10",
-        lambda t: t.convert("n", INT, lambda it: it + 10),
+        lambda t: t.convert("n", INT, lambda it: it + 10).alter("n", is_computed=True),
     ),
     Change(
         "shorten",

@@ -112,6 +112,7 @@ def of_change_under_view(old: Column, new: Column | None, rewrites: bool, comput
 def of_view(now: Column, then: Column | None, is_strict: bool, by_name: bool) -> list[Refusal]:
     """For a read of a view where its column was `then`. Unless strict, a widening is tolerated."""
     is_other = not then or is_converted(then, now) or (then.type != now.type and is_strict)
+    is_other = is_other or then.is_computed != now.is_computed
     return those(
         (VIEW_OF_OTHER_COLUMN, is_other),
         (VIEW_OF_OTHER_NAME, then and by_name and then.name != now.name),

@@ -27,6 +27,8 @@ class Column:
     # For a generated column, the ID of the column whose value it has, plus one.
     source: str | None = None
     is_identity: bool = False
+    # Whether a `USING` has given it other values of the same type.
+    is_computed: bool = False
 
 
 def column(name: str, type: str = INT, **fields) -> Column:

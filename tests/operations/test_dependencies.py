@@ -281,3 +281,49 @@ def test_a_profile_follows_its_tables_and_admits_no_other(serve, mock):
     assert admitted("v", "w") == ["w"]
     node.sql("DROP VIEW w", view("w"))
     assert admitted("v", "w") == []
+
+
+@pytest.mark.parametrize(
+    ("name", "change"),
+    [
+        ("shortened", "ALTER TABLE @ ALTER code TYPE VARCHAR(1) USING right(code, 1)"),
+        (
+            "returned",
+            "ALTER TABLE @ ALTER code TYPE INT USING code::int; ALTER TABLE @ ALTER code TYPE TEXT",
+        ),
+    ],
+)
+def test_a_view_does_not_read_across_a_conversion_with_equal_ends(db, clerk, name, change):
+    run(db, f"CREATE TABLE {name} (id INT PRIMARY KEY, code TEXT)")
+    run(db, f"INSERT INTO {name} VALUES (1, '007')")
+    before = index(db)
+    run(db, change.replace("@", name))
+    share(db, f"{name}_shown", f"SELECT id FROM {name} WHERE code <> '7'")
+    assert run(clerk, f"SELECT * FROM {name}_shown") == []
+    unreadable(clerk, f"SELECT * FROM {name}_shown AS OF {before}")
+    unreadable(clerk, f"SELECT * FROM changes('{name}_shown', 0)")
+
+
+def test_a_view_does_not_read_across_a_merged_conversion(node, db, clerk):
+    run(db, "CREATE TABLE wages (id INT PRIMARY KEY, pay INT); INSERT INTO wages VALUES (1, 4321)")
+    before = index(db)
+    run(db, "CREATE BRANCH rounded")
+    with admin(node, "rounded") as branch:
+        run(branch, "ALTER TABLE wages ALTER pay TYPE BIGINT USING pay / 1000")
+    run(db, "MERGE BRANCH rounded")
+    share(db, "bands", "SELECT id, pay FROM wages")
+    assert run(clerk, "SELECT * FROM bands") == [(1, 4)]
+    unreadable(clerk, f"SELECT * FROM bands AS OF {before}")
+
+
+def test_a_clone_of_the_past_gets_no_foreign_key_to_another_table(db):
+    run(db, "CREATE TABLE pa (id INT PRIMARY KEY); CREATE TABLE pb (id INT PRIMARY KEY)")
+    run(db, "CREATE TABLE child (r INT CONSTRAINT parent REFERENCES pa, s INT REFERENCES pa)")
+    before = index(db)
+    run(db, "ALTER TABLE child DROP CONSTRAINT parent; ALTER TABLE pa RENAME TO pa_renamed")
+    run(db, "ALTER TABLE child ADD CONSTRAINT parent FOREIGN KEY (r) REFERENCES pb")
+    run(db, f"CREATE TABLE earlier CLONE child AS OF {before}")
+    listed = "SELECT pg_get_constraintdef(oid) FROM pg_constraint"
+    assert run(db, f"{listed} WHERE conrelid = 'earlier'::regclass") == [
+        ("FOREIGN KEY (s) REFERENCES pa_renamed(id)",)
+    ]

@@ -177,6 +177,21 @@ AMBIGUOUS = {
         ALTER TABLE @ ADD COLUMN id INT; UPDATE @ SET id = 7; ALTER TABLE @ ADD PRIMARY KEY (id)""",
     "had NULL": """CREATE TABLE @ (id INT, n INT); INSERT INTO @ VALUES (NULL, 1);
         UPDATE @ SET id = 7; ALTER TABLE @ ADD PRIMARY KEY (id)""",
+    "may have had NULL": """CREATE TABLE @ (id INT, n INT, junk INT);
+        INSERT INTO @ VALUES (NULL, 1, 1); ALTER TABLE @ DROP junk; UPDATE @ SET id = 7, n = 2;
+        ALTER TABLE @ ADD PRIMARY KEY (id)""",
+    "another row may have had": """CREATE TABLE @ (mail TEXT PRIMARY KEY);
+        INSERT INTO @ VALUES ('a'), ('b'); DELETE FROM @ WHERE mail = 'b';
+        ALTER TABLE @ ADD id INT; UPDATE @ SET id = 7;"""
+    + REKEY.format("@", "id")
+    + "; UPDATE @ SET mail = 'b'",
+    "values of (id)": """CREATE TABLE @ (id INT PRIMARY KEY, n INT);
+        INSERT INTO @ VALUES (6, 1), (7, 2);
+        ALTER TABLE @ ALTER id TYPE INT USING 13 - id, ALTER n TYPE INT USING n + 5""",
+    "values of (code)": """CREATE TABLE @ (code INT PRIMARY KEY); INSERT INTO @ VALUES (6), (7);
+        ALTER TABLE @ ALTER code TYPE INT USING code + 1; ALTER TABLE @ ADD id INT;
+        UPDATE @ SET id = code;"""
+    + REKEY.format("@", "id"),
 }
 
 
@@ -246,6 +261,28 @@ def test_keys_that_using_changed_are_refused_in_the_table_and_its_clone(lake, ne
     assert lake.files_with(f"qzx-{t}") == []
 
 
+def test_a_merge_carries_the_record_of_a_computed_key(lake):
+    lake.run("""
+        CREATE TABLE mc (id INT PRIMARY KEY, note TEXT); INSERT INTO mc VALUES (1, 'a'), (2, 'b');
+        CREATE BRANCH mc""")
+    lake.server.cli("sql", "ALTER TABLE mc ALTER id TYPE INT USING id + 1", "--branch", "mc")
+    lake.run("MERGE BRANCH mc")
+    assert "changed together" in lake.server.failure("erase", "mc", "--key", "2")
+    forget_history(lake, "mc")
+    lake.erase("mc", "2")
+    assert lake.rows("mc") == [(3, "b")]
+
+
+def test_a_cast_in_another_time_zone_computes_the_key(lake):
+    lake.run("""
+        CREATE TABLE z (at TIMESTAMP PRIMARY KEY, note TEXT);
+        INSERT INTO z VALUES ('2024-01-01 00:00', 'ann'), ('2024-01-01 09:00', 'bo');
+        CREATE TABLE z_old CLONE z; UPDATE z SET note = upper(note); SET TIME ZONE 'Asia/Tokyo';
+        ALTER TABLE z ALTER at TYPE TIMESTAMPTZ; SET TIME ZONE 'UTC'""")
+    forget_history(lake, "z")
+    assert "z_old" in lake.server.failure("erase", "z", "--key", "2024-01-01T00:00:00Z")
+
+
 def test_computed_keys_are_refused_in_a_clone_whose_rows_resemble_no_other(lake):
     lake.run("""
         CREATE TABLE shifted (id INT PRIMARY KEY, note TEXT);
@@ -254,7 +291,7 @@ def test_computed_keys_are_refused_in_a_clone_whose_rows_resemble_no_other(lake)
         CREATE TABLE shifted_new CLONE shifted""")
     forget_history(lake, "shifted", "shifted_new")
     for table in "shifted", "shifted_old", "shifted_new":
-        assert "were computed" in lake.server.failure("erase", table, "--key", "2")
+        assert "changed together" in lake.server.failure("erase", table, "--key", "2")
     lake.run("DROP TABLE shifted PURGE")
     assert "shifted_old" in lake.server.failure("erase", "shifted_new", "--key", "2")
     assert lake.rows("shifted_old") == [(1, "ann"), (2, "bo")]

@@ -120,8 +120,8 @@ def test_the_logs_of_a_release_become_read_only_at_the_start(stack, commit, mode
 @pytest.mark.parametrize("commit", ["63615a1", "356b83f5", "9db9ac46"])
 def test_the_logs_of_a_release_become_read_only_without_a_server(tmp_path, commit):
     def run(*words):
-        flags = ["--data-dir", tmp_path / "single", "--segment-bytes", "64KiB"]
-        subprocess.run([os.environ["ALLUVIUM_BIN"], *words, *flags], check=True)
+        command = [os.environ["ALLUVIUM_BIN"], *words, "--data-dir", tmp_path / "single"]
+        subprocess.run(command, check=True, env=os.environ | {"ALLUVIUM_SEGMENT_BYTES": "64KiB"})
 
     with tarfile.open(RELEASED / commit / "single.tar.gz") as archive:
         archive.extractall(tmp_path)

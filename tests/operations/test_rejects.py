@@ -40,7 +40,7 @@ def test_a_malformed_value_is_rejected(server, tmp_path, name, header):
     server.sql("DROP TABLE IF EXISTS t", "DROP TABLE IF EXISTS bad")
     server.sql("CREATE TABLE t (id int PRIMARY KEY, u uuid, j jsonb)")
     write(tmp_path / name)
-    assert f"{2 + header}, column" in server.failure("load", "t", str(tmp_path / name))
+    assert "row 2: invalid input syntax" in server.failure("load", "t", str(tmp_path / name))
     server.cli("load", "t", str(tmp_path / name), "--rejects", "bad")
     assert server.rows("SELECT id FROM t ORDER BY id") == [(1,), (3,)]
     rejected = server.rows("SELECT line, column_name FROM bad ORDER BY line")

@@ -128,3 +128,14 @@ def test_no_refusal_names_a_hidden_table(node):
         "ALTER TABLE desks DROP CONSTRAINT desks_pkey",
     ]:
         assert "secret" not in denial(node, sql), sql
+
+
+def test_two_schemas_of_one_transaction_are_different_ones(node):
+    db = admin(node)
+    db.execute("CREATE TABLE moved (n int)")
+    with db.transaction():
+        run(db, "CREATE SCHEMA twice; ALTER TABLE moved SET SCHEMA twice")
+        run(db, "DROP SCHEMA twice CASCADE; CREATE SCHEMA twice")
+    run(db, grant("twice"))
+    with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match="under the grants"):
+        db.execute("UNDROP TABLE twice.moved")

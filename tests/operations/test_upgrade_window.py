@@ -51,7 +51,7 @@ def members():
         first, second = (stack.enter_context(it) for it in (member(1), member(2, "--auth")))
         wait_for(lambda: first.attempt("sql", "CREATE SCHEMA IF NOT EXISTS up").returncode, 0)
         yield first, second
-        assert first.cli("status")["format"] == 14
+        assert first.cli("status")["cluster_format"] == 14
 
 
 def test_a_writer_of_one_table_deletes_by_key(members):
@@ -95,6 +95,7 @@ def test_quick_a_node_of_format_13_undrops_no_table_into_another_schema():
     with Sample("356b83f5/single.tar.gz", "single") as node:
         wait_for(lambda: node.attempt("sql", "SELECT 1").returncode, 0)
         node.sql(
+            "DROP BRANCH draft",
             "DROP SCHEMA sales CASCADE",
             "CREATE SCHEMA sales",
             f"CREATE USER clerk WITH PASSWORD '{PASSWORD}'",

@@ -244,7 +244,15 @@ impl Calls {
             self.node.defaulted_columns(found.dataset).map_err(|error| self.failed(&error))?;
         let checks_rows =
             self.node.checks_rows(found.dataset).map_err(|error| self.failed(&error))?;
-        Ok(v1::Dataset { defaulted_columns, checks_rows, ..self.described(&found)? })
+        let formats =
+            found.schema.fields().iter().map(|it| alluvium_rows::formatted::format_of(it));
+        let column_formats = formats.map(|it| it.map_or("", |it| it.name()).to_owned()).collect();
+        Ok(v1::Dataset {
+            defaulted_columns,
+            checks_rows,
+            column_formats,
+            ..self.described(&found)?
+        })
     }
 
     fn described(&self, table: &DatasetInfo) -> Result<v1::Dataset, Status> {

@@ -85,6 +85,7 @@ pub fn dataset(answer: &DatasetInfo) -> Result<v1::Dataset, alluvium_rows::Error
         lance_index: None,
         defaulted_columns: Vec::new(),
         checks_rows: false,
+        column_formats: Vec::new(),
     })
 }
 

@@ -88,8 +88,8 @@ pub use lineage::{
 pub use locks::locked_until;
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
 pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
-pub(crate) use names::name_key;
 pub use names::{all_names, find, key_of, list, live, names, stored};
+pub(crate) use names::{name_key, name_record};
 pub use namespace_identity::{NamespaceId, is_granted, undrop_fault};
 pub(crate) use namespace_identity::{namespace_id, namespace_id_key};
 pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};

@@ -119,9 +119,9 @@ pub enum ColumnChange {
     /// Sets whether writes must keep the key unique. The proposer has checked the rows. It needs
     /// entry format 15.
     Enforced(bool),
-    /// As [`Self::Type`], where the new values are not just the old ones after a cast. It needs
-    /// entry format 15.
-    Computed(String, DataType),
+    /// Records that this entry gives a column values that are not just the old ones after a cast.
+    /// It needs entry format 15.
+    Computed(String),
 }
 
 impl Reshape {
@@ -134,7 +134,6 @@ impl Reshape {
             Some(
                 ColumnChange::Nullable(_, false)
                     | ColumnChange::Type(..)
-                    | ColumnChange::Computed(..)
                     | ColumnChange::Key { .. }
             )
         )

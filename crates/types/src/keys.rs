@@ -158,19 +158,25 @@ impl KeyBlock {
         Some((self.key(0), self.key(last)))
     }
 
-    /// Says whether the key is in the block, by binary search.
+    /// Says whether the key is in the block.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {
+        self.position(key).is_some()
+    }
+
+    /// Finds a key by binary search.
+    #[must_use]
+    pub fn position(&self, key: &[u8]) -> Option<usize> {
         let (mut low, mut high) = (0, self.count as usize);
         while low < high {
             let middle = low.midpoint(high);
             match self.key(middle).cmp(key) {
-                std::cmp::Ordering::Equal => return true,
+                std::cmp::Ordering::Equal => return Some(middle),
                 std::cmp::Ordering::Less => low = middle + 1,
                 std::cmp::Ordering::Greater => high = middle,
             }
         }
-        false
+        None
     }
 
     fn key(&self, position: usize) -> &[u8] {

@@ -203,12 +203,20 @@ impl Load<'_> {
         options: &Options,
         condition: Condition,
     ) -> Result<(v1::LoadResponse, u64), Failure> {
-        let (schema, upsert) = (schema_of(table)?, self.arguments.mode == LoadMode::Upsert);
+        let (mut schema, upsert) = (schema_of(table)?, self.arguments.mode == LoadMode::Upsert);
         if upsert && schema.key_columns.is_empty() {
             return Err(alluvium_engine::Error::Rejected(Rejection::Keyless).into());
         }
         let (files, mut options) = (self.inputs.files.clone(), options.clone());
         options.defaulted.clone_from(&table.defaulted_columns);
+        // The server checks the formats too, but fails the whole load.
+        for (field, name) in schema.fields.iter_mut().zip(&table.column_formats) {
+            if let Some(format) =
+                alluvium_types::TextFormat::named(name).filter(|_| options.rejects_rows)
+            {
+                field.data_type = alluvium_types::DataType::Formatted(format);
+            }
+        }
         let sends_origins = options.rejects_rows && table.checks_rows;
         let files = Files { table: table.name.clone(), schema, files, options, sends_origins };
         let (mode, source) = (self.arguments.mode, &self.inputs.sources.join(", "));

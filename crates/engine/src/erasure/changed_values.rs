@@ -26,6 +26,7 @@ struct Row {
     /// Its key in the requested types, if it has one.
     key: Option<Vec<u8>>,
     is_erased: bool,
+    index: u64,
 }
 
 /// The [`Row::rest`] and [`Row::key`] of some rows.
@@ -39,6 +40,16 @@ struct Side<'a> {
     from: LogIndex,
     upto: LogIndex,
     compared: &'a Schema,
+}
+
+impl<'a> Side<'a> {
+    fn upto(
+        (table, sources): (&'a Covered, Vec<(&'a Source, &'a Schema)>),
+        upto: LogIndex,
+        compared: &'a Schema,
+    ) -> Self {
+        Self { table, sources, from: LogIndex(0), upto, compared }
+    }
 }
 
 /// An entry that may have given the request's columns other values in a table.
@@ -76,11 +87,6 @@ impl<'a> Conversion<'a> {
     /// Returns its index, if it has changed the encoding and a source is from that time or later.
     pub(super) fn cast_at(&self, source: &Source) -> Option<LogIndex> {
         (!self.is_alike && self.after.version <= source.version()).then_some(self.after.since)
-    }
-
-    /// Returns whether it is that of the entry at an index, and its table has the rows from before.
-    pub(super) fn can_be_checked_at(&self, index: LogIndex) -> bool {
-        self.after.since == index && !self.earlier_rows(self.table).is_empty()
     }
 
     /// Returns the rows from before it that its table, or a relative, still has.
@@ -128,13 +134,13 @@ impl Eraser {
         (table, tables): (&Covered, &[Covered]),
         request: &Request,
     ) -> Result<(), Error> {
-        for conversion in Conversion::all(table) {
+        // An entry that records one computed column records all of them.
+        let is_recorded =
+            |it: &Conversion<'_>| table.computed.iter().any(|own| own.at == it.after.since);
+        for conversion in Conversion::all(table).into_iter().filter(|it| !is_recorded(it)) {
             for holder in conversion.holders(tables) {
                 Box::pin(self.check_conversion(&conversion, holder, request)).await?;
             }
-        }
-        for entry in table.history.entries.iter().filter(|it| it.schema.key_columns.is_empty()) {
-            Box::pin(self.check_filled(table, request, entry)).await?;
         }
         Ok(())
     }
@@ -158,7 +164,7 @@ impl Eraser {
         let is_own = holder.record.dataset == table.record.dataset;
         // After a widening, a compaction also writes earlier rows in the new version.
         let from = if is_alike && !is_own { upto } else { LogIndex(0) };
-        let earlier = Side { table: holder, sources: earlier, from: LogIndex(0), upto, compared };
+        let earlier = Side::upto((holder, earlier), upto, compared);
         let converted = Side { table, sources: converted, from, upto, compared };
         // Rows that resemble no earlier one are new, unless other columns were converted too. A clone
         // also lacks those that were written after it was made.
@@ -224,31 +230,59 @@ impl Eraser {
         Ok(keys.is_empty() && !rests.is_empty())
     }
 
-    /// Requires that no erased row of a version without a key was a row with NULL in its place.
-    async fn check_filled(
+    /// Requires that no erased row can have come from one with NULL in its place: none was written
+    /// after such a row, until the table had a key.
+    pub(super) async fn check_filled(
         &self,
-        table: &Covered,
+        family: &[Covered],
         request: &Request,
-        entry: &SchemaEntry,
     ) -> Result<(), Error> {
-        let Some(keyed) = table.with_requested(&entry.schema) else { return Ok(()) };
-        let (compared, mut with_null) = (other_columns(&keyed, &entry.schema), table.rows());
-        with_null.retain(|(it, _)| it.version() == entry.version && it.may_have_null(&keyed));
-        if with_null.is_empty() || compared.fields.is_empty() {
-            return Ok(());
+        let none = Schema { fields: Vec::new(), key_columns: Vec::new() };
+        let mut first_null: Option<(u64, &Covered, Schema)> = None;
+        for table in family {
+            for (source, schema) in
+                table.rows().into_iter().filter(|it| it.1.key_columns.is_empty())
+            {
+                let Some(keyed) =
+                    table.with_requested(schema).filter(|it| source.may_have_null(it))
+                else {
+                    continue;
+                };
+                let mut find = |row: Row| {
+                    if row.key.is_none() && first_null.as_ref().is_none_or(|it| row.index < it.0) {
+                        first_null = Some((row.index, table, keyed.clone()));
+                    }
+                };
+                let side = Side::upto((table, vec![(source, schema)]), LogIndex::MAX, &none);
+                self.read_side(&side, request, &mut find).await?;
+            }
         }
-        let has_columns = |own: &Schema| other_columns(&keyed, own) == compared;
-        let mut later = table.rows();
-        later.retain(|(it, own)| entry.version <= it.version() && has_columns(own));
-        let (from, upto) = (LogIndex(0), LogIndex::MAX);
-        let side = |sources| Side { table, sources, from, upto, compared: &compared };
-        let (with_null, later, mut is_filled) = (side(with_null), side(later), false);
-        let erased = self.erased_rows(&later, request).await?;
-        let mut find = |row: Row| is_filled |= row.key.is_none() && erased.contains(&row.rest);
-        self.read_side(&with_null, request, &mut find).await?;
-        match is_filled {
-            true => Err(table.ambiguity(&format!(
-                "before it had a primary key, an erased row had NULL in {}",
+        let Some((first_null, holder, keyed)) = first_null else { return Ok(()) };
+        let upto = family.iter().filter_map(keyed_at).max().unwrap_or(LogIndex::MAX);
+        let mut compared = keyed.clone();
+        for (_, schema) in family.iter().flat_map(Covered::rows) {
+            compared.fields = other_columns(&compared, schema).fields;
+        }
+        compared.key_columns.clear();
+        // A rewrite repeats a row with a later index.
+        let mut firsts = BTreeMap::new();
+        for table in family {
+            let mut note = |row: Row| {
+                if row.is_erased {
+                    let first = firsts.entry((row.rest, row.key)).or_insert(row.index);
+                    *first = row.index.min(*first);
+                }
+            };
+            let (keyless, others) =
+                table.rows().into_iter().partition(|it| it.1.key_columns.is_empty());
+            for (rows, upto) in [(keyless, LogIndex::MAX), (others, upto)] {
+                self.read_side(&Side::upto((table, rows), upto, &compared), request, &mut note)
+                    .await?;
+            }
+        }
+        match firsts.values().any(|first| first_null < *first) {
+            true => Err(holder.ambiguity(&format!(
+                "before it had a primary key, an erased row may have had NULL in {}",
                 listed(&keyed)
             ))),
             false => Ok(()),
@@ -285,7 +319,7 @@ impl Eraser {
                 for ((rest, key), index) in rows.zip(row_indexes(batch)?) {
                     let is_erased = key.as_ref().is_some_and(|key| request.keys.contains(key));
                     if (from..=side.upto.0).contains(index) {
-                        visit(Row { rest, key, is_erased });
+                        visit(Row { rest, key, is_erased, index: *index });
                     }
                 }
                 Ok(())
@@ -295,6 +329,15 @@ impl Eraser {
         }
         Ok(())
     }
+}
+
+/// Returns the last index that gave a table without a key one, if its history has that.
+fn keyed_at(table: &Covered) -> Option<LogIndex> {
+    let adds_key = |pair: &&[SchemaEntry]| {
+        pair[0].schema.key_columns.is_empty() && !pair[1].schema.key_columns.is_empty()
+    };
+    let since = table.history.entries.windows(2).rfind(adds_key)?[1].since;
+    (table.record.floor < since).then_some(since)
 }
 
 /// Returns the columns outside the key of `keyed` that another version has in the same type.

@@ -67,9 +67,11 @@ impl Eraser {
         }
         let mut targets = Vec::new();
         for family in &families {
-            check_computed_keys(self.cx.view(), family, named.record.dataset)?;
             Box::pin(self.check_casts(family, &request)).await?;
-            targets.extend(Box::pin(self.targets(family, &request)).await?);
+            let own = Box::pin(self.targets(family, &request)).await?;
+            check_computed_keys(family, &own, named.record.dataset)?;
+            Box::pin(self.check_filled(family, &request)).await?;
+            targets.extend(own);
         }
         let derived = targets.iter().flat_map(|target| target.keys.iter().flatten());
         let bytes: usize = derived.map(|key| key.len().max(HASH_BYTES) + LENGTH_BYTES).sum();

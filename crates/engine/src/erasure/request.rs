@@ -25,7 +25,8 @@ pub(super) struct Request {
 /// What a row has in the columns of the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RowKey {
-    Erased,
+    /// A requested key, with its position among those.
+    Erased(usize),
     Other,
     /// It lacks the columns, or has a NULL or no value of their present types there.
     Unknown,
@@ -113,7 +114,7 @@ impl Request {
         let mut rows = vec![RowKey::Unknown; batch.num_rows()];
         if let Some(keyed) = keyed {
             self.encode(keyed, batch, &mut |row, key| {
-                rows[row] = if self.keys.contains(key) { RowKey::Erased } else { RowKey::Other };
+                rows[row] = self.keys.position(key).map_or(RowKey::Other, RowKey::Erased);
             })?;
         }
         Ok(rows)

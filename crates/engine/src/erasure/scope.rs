@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use alluvium_state_machine::View;
-use alluvium_state_machine::catalog::{self, SchemaHistory, encode_alike};
+use alluvium_state_machine::catalog::{self, ComputedColumn, SchemaHistory, encode_alike};
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::{CommandKind, Field, LogIndex, Rejection, Schema};
 
@@ -17,6 +17,7 @@ pub(super) struct Covered {
     pub(super) record: DatasetRecord,
     pub(super) branch: Option<String>,
     pub(super) history: SchemaHistory,
+    pub(super) computed: Vec<ComputedColumn>,
     /// The identities of the request's columns in this table, which need not have them.
     pub(super) columns: Vec<Field>,
     pub(super) sources: Vec<Source>,
@@ -98,7 +99,8 @@ fn family(view: &dyn View, anchor: &SchemaHistory, keyed: &Schema) -> Result<Fam
         let history = SchemaHistory::of(view, &record)?;
         let columns = keyed.key_fields().into_iter().map(|it| counterpart(anchor, it, &history));
         let (columns, branch) = (columns.collect(), catalog::branch_of(view, record.dataset)?);
-        tables.push(Covered { record, branch, history, columns, sources });
+        let computed = catalog::computed_columns(view, record.dataset)?;
+        tables.push(Covered { record, branch, history, computed, columns, sources });
     }
     Ok(tables)
 }

@@ -16,6 +16,10 @@ use super::scope::{Covered, listed};
 use super::stored_rows::Source;
 use crate::error::Error;
 
+/// Values of another key than the requested one, each with the positions of the requested keys whose
+/// rows have had it.
+type Values = BTreeMap<Vec<u8>, BTreeSet<usize>>;
+
 /// The rows that have one value of another key than the requested one.
 #[derive(Debug, Default)]
 struct Evidence {
@@ -30,11 +34,11 @@ struct Evidence {
 impl Evidence {
     fn add(&mut self, row: RowKey, has_that_key: bool) {
         match (row, has_that_key) {
-            (RowKey::Erased, true) => self.has_erased = true,
+            (RowKey::Erased(_), true) => self.has_erased = true,
             (RowKey::Other, true) => self.has_other = true,
             (RowKey::Unknown, true) => self.has_unknown = true,
             (RowKey::Other, false) => self.has_other_elsewhere = true,
-            (RowKey::Erased | RowKey::Unknown, false) => {}
+            (RowKey::Erased(_) | RowKey::Unknown, false) => {}
         }
     }
 
@@ -61,7 +65,7 @@ impl Eraser {
         for target in targets.iter_mut().filter(|it| it.keys.is_some()) {
             let values = Box::pin(self.values(family, request, target)).await?;
             target.keys = Some(match target.has_requested_columns || values.is_empty() {
-                true => values.into_iter().collect(),
+                true => values.into_keys().collect(),
                 false => Box::pin(self.attribute(family, request, target, values)).await?,
             });
         }
@@ -74,21 +78,28 @@ impl Eraser {
         family: &[Covered],
         request: &Request,
         target: &ErasureTarget,
-    ) -> Result<BTreeSet<Vec<u8>>, Error> {
-        let (mut values, mut is_linked, mut unlinked) = (BTreeSet::new(), false, None);
+    ) -> Result<Values, Error> {
+        let (mut values, mut is_linked, mut unlinked) = (Values::new(), false, None);
         for table in family {
             for (source, schema) in table.rows() {
                 let Some(own) = table.history.encoded_by(schema, &target.columns) else { continue };
+                let has_that_key = locate(target, &table.history, schema).is_some();
                 let Some(requested) = table.with_requested(schema) else {
-                    if locate(target, &table.history, schema).is_some() {
-                        unlinked = Some((table, own));
+                    if has_that_key {
+                        unlinked = Some((table, listed(&own)));
                     }
                     continue;
                 };
-                is_linked = true;
                 let mut add = |value: &[u8], row| {
-                    if row == RowKey::Erased {
-                        values.insert(value.to_vec());
+                    is_linked |= row != RowKey::Unknown || target.has_requested_columns;
+                    match row {
+                        RowKey::Erased(key) => {
+                            _ = values.entry(value.to_vec()).or_default().insert(key)
+                        }
+                        RowKey::Unknown if has_that_key && unlinked.is_none() => {
+                            unlinked = Some((table, listed(&own)))
+                        }
+                        RowKey::Unknown | RowKey::Other => {}
                     }
                 };
                 let keys = (&own, Some(&requested));
@@ -96,9 +107,8 @@ impl Eraser {
             }
         }
         match unlinked.filter(|_| !is_linked) {
-            Some((table, own)) => Err(table.ambiguity(&format!(
-                "it has rows under the primary key {} that lack the columns of the erased key",
-                listed(&own)
+            Some((table, key)) => Err(table.ambiguity(&format!(
+                "it has rows under the primary key {key} that lack the columns of the erased key"
             ))),
             None => Ok(values),
         }
@@ -110,11 +120,12 @@ impl Eraser {
         family: &[Covered],
         request: &Request,
         target: &ErasureTarget,
-        values: BTreeSet<Vec<u8>>,
+        values: Values,
     ) -> Result<Vec<Vec<u8>>, Error> {
-        let mut found = BTreeMap::from_iter(values.into_iter().map(|it| (it, Evidence::default())));
+        let mut found =
+            BTreeMap::from_iter(values.keys().map(|it| (it.clone(), Evidence::default())));
         // The table to name for each value: the last one that made it ambiguous.
-        let mut blamed = BTreeMap::new();
+        let (mut blamed, mut unknown) = (BTreeMap::new(), BTreeMap::new());
         for table in family {
             for (source, schema) in table.rows() {
                 let Some(own) = table.history.encoded_by(schema, &target.columns) else { continue };
@@ -123,6 +134,9 @@ impl Eraser {
                     let Some(evidence) = found.get_mut(value) else { return };
                     let was_clear = evidence.is_erased().is_some();
                     evidence.add(row, has_that_key);
+                    if has_that_key && row == RowKey::Unknown {
+                        unknown.insert(value.to_vec(), (table, listed(&own)));
+                    }
                     if was_clear && evidence.is_erased().is_none() {
                         blamed.insert(value.to_vec(), (table, listed(&own)));
                     }
@@ -139,6 +153,20 @@ impl Eraser {
             )));
         }
         found.retain(|_, evidence| evidence.is_erased() == Some(true));
+        // Without a row that has both, a value is the erased row's only if no other value can be.
+        let mut counts = BTreeMap::<usize, usize>::new();
+        for (value, _) in found.iter().filter(|it| it.1.has_erased || it.1.has_unknown) {
+            values[value].iter().for_each(|key| *counts.entry(*key).or_default() += 1);
+        }
+        for (value, (table, key)) in unknown {
+            if found.get(&value).is_some_and(|it| !it.has_erased)
+                && values[&value].iter().any(|it| 1 < counts[it])
+            {
+                return Err(table.ambiguity(&format!(
+                    "an erased row has taken a value of the primary key {key} that another row may have had"
+                )));
+            }
+        }
         Ok(found.into_keys().collect())
     }
 

@@ -112,6 +112,7 @@ impl Error {
                     Fault::ConstraintNotFound(..) => Some("42704"),
                     Fault::RelationExists(_) => Some("42P07"),
                     Fault::SequenceRange(..) => Some("22023"),
+                    Fault::OtherSchema(..) => Some("55000"),
                     Fault::LockHeld => Some("55P03"),
                     _ => None,
                 }

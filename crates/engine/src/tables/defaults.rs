@@ -187,7 +187,7 @@ impl Tables {
         let output = Box::pin(self.query.run(query, request)).await?;
         let (schema, batches) = (Arc::clone(&output.schema), output.try_collect::<Vec<_>>().await?);
         let values = concat_batches(&schema, &batches).map_err(alluvium_rows::Error::from)?;
-        all.extend(defaults.columns().iter().cloned().zip(values.columns().iter().cloned()));
+        all.extend(defaults.named(values.columns()).map_err(alluvium_rows::Error::from)?);
         Ok(all)
     }
 

@@ -117,7 +117,7 @@ async fn an_entry_that_no_segment_holds_is_refused_and_the_node_goes_on() {
     let small = Config { segment_bytes: 1024 * 1024, ..Config::single(root.path()) };
     let node = Node::open(small).await.expect("opens");
     let caller = Caller::named("test");
-    node.register(&caller, "t", schema(), RegisterOptions::keyed(&["key"])).await.expect("new");
+    node.register(&caller, "t", schema(), RegisterOptions::keyed(&[])).await.expect("new");
     let long = "x".repeat(2 * 1024 * 1024);
     let error = node.append(&caller, "t", vec![batch(&[(&long, 1)])]).await.expect_err("too long");
     assert_eq!(error.kind(), ErrorKind::ResourceExhausted, "{error}");
@@ -154,7 +154,7 @@ async fn a_disk_without_room_for_a_snapshot_is_told_and_one_is_taken_when_there_
     };
     let node = Node::open(short).await.expect("opens");
     let caller = Caller::named("test");
-    node.register(&caller, "t", schema(), RegisterOptions::keyed(&["key"])).await.expect("new");
+    node.register(&caller, "t", schema(), RegisterOptions::keyed(&[])).await.expect("new");
     // What is written there, the kernel refuses for want of space.
     let full = root.path().join("snapshots").join("building.tmp");
     std::os::unix::fs::symlink("/dev/full", full).expect("links");

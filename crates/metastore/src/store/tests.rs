@@ -357,10 +357,10 @@ fn a_newer_format_is_refused_by_name() {
     let dir = tempfile::tempdir().expect("temporary directory");
     drop(open(dir.path()));
     let db = rocksdb::DB::open_default(dir.path().join("db-1")).expect("opens");
-    db.put(crate::layout::META_FORMAT, 9_u32.to_le_bytes()).expect("writes");
+    db.put(crate::layout::META_FORMAT, 10_u32.to_le_bytes()).expect("writes");
     drop(db);
     let error = RocksStore::open(dir.path(), options()).expect_err("newer");
-    let expect = "the metadata store has format 9, but this version supports only up to 8";
+    let expect = "the metadata store has format 10, but this version supports only up to 9";
     assert_eq!(error.to_string(), expect);
 }
 

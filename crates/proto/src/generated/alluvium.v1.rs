@@ -651,6 +651,10 @@ pub struct Dataset {
     /// rows aside. Only GetDataset sets it.
     #[prost(bool, tag = "21")]
     pub checks_rows: bool,
+    /// For each of `columns`, the format that its text must have: uuid, json, jsonb, or empty for any.
+    /// Only GetDataset sets it.
+    #[prost(string, repeated, tag = "22")]
+    pub column_formats: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExecuteRequest {
@@ -2063,8 +2067,8 @@ impl RedactionKind {
 }
 /// Generated client implementations.
 pub mod lake_client {
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// The client API of Alluvium. A dataset is a table. Every write is an entry in a replicated log,
     /// and responses report the log index that was read or written.
     ///
@@ -2101,18 +2105,22 @@ pub mod lake_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> LakeClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> LakeClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             LakeClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -2152,27 +2160,47 @@ pub mod lake_client {
         pub async fn open_session(
             &mut self,
             request: impl tonic::IntoRequest<super::OpenSessionRequest>,
-        ) -> std::result::Result<tonic::Response<super::OpenSessionResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::OpenSessionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/OpenSession");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/OpenSession",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "OpenSession"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "OpenSession"));
             self.inner.unary(req, path, codec).await
         }
         /// Creates a table. Idempotent for the same name, schema and options.
         pub async fn register(
             &mut self,
             request: impl tonic::IntoRequest<super::RegisterRequest>,
-        ) -> std::result::Result<tonic::Response<super::RegisterResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::RegisterResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Register");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/Register",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "Register"));
             self.inner.unary(req, path, codec).await
@@ -2182,9 +2210,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::EvolveRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Evolve");
             let mut req = request.into_request();
@@ -2196,9 +2229,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::AppendRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Append");
             let mut req = request.into_streaming_request();
@@ -2210,13 +2248,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::TombstoneRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Tombstone");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/Tombstone",
+            );
             let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "Tombstone"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "Tombstone"));
             self.inner.client_streaming(req, path, codec).await
         }
         /// Writes unsealed rows to data files and waits for them.
@@ -2224,9 +2270,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DatasetRequest>,
         ) -> std::result::Result<tonic::Response<super::SealResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Seal");
             let mut req = request.into_request();
@@ -2237,10 +2288,18 @@ pub mod lake_client {
         pub async fn compact(
             &mut self,
             request: impl tonic::IntoRequest<super::DatasetRequest>,
-        ) -> std::result::Result<tonic::Response<super::CompactResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::CompactResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Compact");
             let mut req = request.into_request();
@@ -2252,9 +2311,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ExpireRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Expire");
             let mut req = request.into_request();
@@ -2266,9 +2330,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DatasetRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Drop");
             let mut req = request.into_request();
@@ -2279,15 +2348,25 @@ pub mod lake_client {
         pub async fn list_datasets(
             &mut self,
             request: impl tonic::IntoRequest<super::ListDatasetsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListDatasetsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ListDatasetsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ListDatasets");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ListDatasets",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ListDatasets"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ListDatasets"));
             self.inner.unary(req, path, codec).await
         }
         /// Describes a table.
@@ -2295,13 +2374,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::GetDatasetRequest>,
         ) -> std::result::Result<tonic::Response<super::Dataset>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/GetDataset");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/GetDataset",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "GetDataset"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "GetDataset"));
             self.inner.unary(req, path, codec).await
         }
         /// Runs a query on one snapshot. The first message has the log index and the schema.
@@ -2312,9 +2399,14 @@ pub mod lake_client {
             tonic::Response<tonic::codec::Streaming<super::QueryResponse>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Query");
             let mut req = request.into_request();
@@ -2325,10 +2417,18 @@ pub mod lake_client {
         pub async fn execute(
             &mut self,
             request: impl tonic::IntoRequest<super::ExecuteRequest>,
-        ) -> std::result::Result<tonic::Response<super::ExecuteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ExecuteResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Execute");
             let mut req = request.into_request();
@@ -2340,9 +2440,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::LogRequest>,
         ) -> std::result::Result<tonic::Response<super::LogResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Log");
             let mut req = request.into_request();
@@ -2354,9 +2459,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Status");
             let mut req = request.into_request();
@@ -2368,9 +2478,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::VerifyRequest>,
         ) -> std::result::Result<tonic::Response<super::VerifyResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Verify");
             let mut req = request.into_request();
@@ -2381,30 +2496,50 @@ pub mod lake_client {
         pub async fn list_members(
             &mut self,
             request: impl tonic::IntoRequest<super::ListMembersRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListMembersResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ListMembersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ListMembers");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ListMembers",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ListMembers"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ListMembers"));
             self.inner.unary(req, path, codec).await
         }
         /// Changes the cluster membership or transfers leadership.
         pub async fn change_members(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeMembersRequest>,
-        ) -> std::result::Result<tonic::Response<super::ChangeMembersResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeMembersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ChangeMembers");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ChangeMembers",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ChangeMembers"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ChangeMembers"));
             self.inner.unary(req, path, codec).await
         }
         /// Replaces this node's state with a peer's. The node must be quarantined, and serves no requests
@@ -2412,28 +2547,50 @@ pub mod lake_client {
         pub async fn reinstall(
             &mut self,
             request: impl tonic::IntoRequest<super::ReinstallRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReinstallResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ReinstallResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Reinstall");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/Reinstall",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "Reinstall"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "Reinstall"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists the users, sorted by name. A non-admin sees only their own entry.
         pub async fn list_users(
             &mut self,
             request: impl tonic::IntoRequest<super::ListUsersRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListUsersResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ListUsersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ListUsers");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ListUsers",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ListUsers"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ListUsers"));
             self.inner.unary(req, path, codec).await
         }
         /// Changes a user, secret, role or grant. The change takes effect on each node once it has applied
@@ -2442,28 +2599,46 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeAccessRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ChangeAccess");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ChangeAccess",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ChangeAccess"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ChangeAccess"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists the buckets, sorted by name, and checks that this node can reach each.
         pub async fn list_buckets(
             &mut self,
             request: impl tonic::IntoRequest<super::ListBucketsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListBucketsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ListBucketsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ListBuckets");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ListBuckets",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ListBuckets"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ListBuckets"));
             self.inner.unary(req, path, codec).await
         }
         /// Adds a shared bucket after checking that it is reachable.
@@ -2471,13 +2646,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::PutBucketRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/PutBucket");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/PutBucket",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "PutBucket"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "PutBucket"));
             self.inner.unary(req, path, codec).await
         }
         /// Removes an empty bucket.
@@ -2485,13 +2668,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DropBucketRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/DropBucket");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DropBucket",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "DropBucket"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DropBucket"));
             self.inner.unary(req, path, codec).await
         }
         /// Sets the rescue bucket, which mirrors all other buckets.
@@ -2499,13 +2690,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::SetRescueRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/SetRescue");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/SetRescue",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "SetRescue"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "SetRescue"));
             self.inner.unary(req, path, codec).await
         }
         /// Moves a table's files to another bucket while reads and writes continue.
@@ -2513,13 +2712,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::MoveDatasetRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/MoveDataset");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/MoveDataset",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "MoveDataset"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "MoveDataset"));
             self.inner.unary(req, path, codec).await
         }
         /// Creates a view, with the same checks as CREATE VIEW.
@@ -2527,9 +2734,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::PutViewRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/PutView");
             let mut req = request.into_request();
@@ -2541,11 +2753,18 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DropViewRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/DropView");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DropView",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "DropView"));
             self.inner.unary(req, path, codec).await
@@ -2554,28 +2773,50 @@ pub mod lake_client {
         pub async fn list_views(
             &mut self,
             request: impl tonic::IntoRequest<super::ListViewsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListViewsResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ListViewsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ListViews");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ListViews",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ListViews"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ListViews"));
             self.inner.unary(req, path, codec).await
         }
         /// Creates a table and sets its Lance option atomically. Idempotent like Register.
         pub async fn register_with(
             &mut self,
             request: impl tonic::IntoRequest<super::RegisterWithRequest>,
-        ) -> std::result::Result<tonic::Response<super::RegisterResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::RegisterResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/RegisterWith");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/RegisterWith",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "RegisterWith"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "RegisterWith"));
             self.inner.unary(req, path, codec).await
         }
         /// Turns a table's Lance option on or off. The Lance table is written or deleted in the background.
@@ -2583,11 +2824,18 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::SetLanceRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/SetLance");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/SetLance",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "SetLance"));
             self.inner.unary(req, path, codec).await
@@ -2597,13 +2845,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::CreateIndexRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/CreateIndex");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/CreateIndex",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "CreateIndex"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "CreateIndex"));
             self.inner.unary(req, path, codec).await
         }
         /// Drops an index of a table.
@@ -2611,25 +2867,43 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DropIndexRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/DropIndex");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DropIndex",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "DropIndex"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DropIndex"));
             self.inner.unary(req, path, codec).await
         }
         /// Compacts a table, then indexes the rows that its indexes do not cover.
         pub async fn optimize(
             &mut self,
             request: impl tonic::IntoRequest<super::DatasetRequest>,
-        ) -> std::result::Result<tonic::Response<super::OptimizeResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::OptimizeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Optimize");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/Optimize",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "Optimize"));
             self.inner.unary(req, path, codec).await
@@ -2638,12 +2912,22 @@ pub mod lake_client {
         pub async fn get_stats(
             &mut self,
             request: impl tonic::IntoRequest<super::GetStatsRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetStatsResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::GetStatsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/GetStats");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/GetStats",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "GetStats"));
             self.inner.unary(req, path, codec).await
@@ -2656,9 +2940,14 @@ pub mod lake_client {
             tonic::Response<tonic::codec::Streaming<super::QueryResponse>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Search");
             let mut req = request.into_request();
@@ -2673,13 +2962,21 @@ pub mod lake_client {
             tonic::Response<tonic::codec::Streaming<super::QueryResponse>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/GetDocument");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/GetDocument",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "GetDocument"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "GetDocument"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Converts texts to vectors for a table, with the node's Ollama server. Writes nothing.
@@ -2687,9 +2984,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::EmbedRequest>,
         ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Embed");
             let mut req = request.into_request();
@@ -2701,13 +3003,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::AppendEmbeddedRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/AppendEmbedded");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/AppendEmbedded",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "AppendEmbedded"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "AppendEmbedded"));
             self.inner.unary(req, path, codec).await
         }
         /// Creates a profile, or replaces one that is not active.
@@ -2715,13 +3025,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::PutProfileRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/PutProfile");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/PutProfile",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "PutProfile"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "PutProfile"));
             self.inner.unary(req, path, codec).await
         }
         /// Drops a profile that is not active.
@@ -2729,28 +3047,46 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ProfileRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/DropProfile");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DropProfile",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "DropProfile"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DropProfile"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists the profiles, sorted by name.
         pub async fn list_profiles(
             &mut self,
             request: impl tonic::IntoRequest<super::ListProfilesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListProfilesResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ListProfilesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ListProfiles");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ListProfiles",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ListProfiles"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ListProfiles"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes a profile the active one, unloads the previous models and preloads its own.
@@ -2758,13 +3094,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ProfileRequest>,
         ) -> std::result::Result<tonic::Response<super::ActiveProfile>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ActivateProfile");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ActivateProfile",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ActivateProfile"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ActivateProfile"));
             self.inner.unary(req, path, codec).await
         }
         /// Deactivates the active profile and unloads its models.
@@ -2772,13 +3116,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DeactivateProfileRequest>,
         ) -> std::result::Result<tonic::Response<super::ActiveProfile>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/DeactivateProfile");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DeactivateProfile",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "DeactivateProfile"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DeactivateProfile"));
             self.inner.unary(req, path, codec).await
         }
         /// Reports the active profile and the models in memory.
@@ -2786,13 +3138,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::GetActiveProfileRequest>,
         ) -> std::result::Result<tonic::Response<super::ActiveProfile>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/GetActiveProfile");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/GetActiveProfile",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "GetActiveProfile"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "GetActiveProfile"));
             self.inner.unary(req, path, codec).await
         }
         /// Runs many small appends or upserts on one stream, without waiting for each response. They are
@@ -2805,13 +3165,21 @@ pub mod lake_client {
             tonic::Response<tonic::codec::Streaming<super::PipelinedResult>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/AppendPipelined");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/AppendPipelined",
+            );
             let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "AppendPipelined"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "AppendPipelined"));
             self.inner.streaming(req, path, codec).await
         }
         /// Appends, upserts or replaces rows atomically, and records their lineage. The first message names
@@ -2820,9 +3188,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::LoadRequest>,
         ) -> std::result::Result<tonic::Response<super::LoadResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Load");
             let mut req = request.into_streaming_request();
@@ -2835,13 +3208,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::LoadTablesRequest>,
         ) -> std::result::Result<tonic::Response<super::LoadResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/LoadTables");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/LoadTables",
+            );
             let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "LoadTables"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "LoadTables"));
             self.inner.client_streaming(req, path, codec).await
         }
         /// Imports one snapshot of a PostgreSQL or MySQL database atomically, or creates a connector that
@@ -2850,9 +3231,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ImportRequest>,
         ) -> std::result::Result<tonic::Response<super::ImportResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Import");
             let mut req = request.into_request();
@@ -2864,28 +3250,46 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DatasetRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/ResumeConnector");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ResumeConnector",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "ResumeConnector"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ResumeConnector"));
             self.inner.unary(req, path, codec).await
         }
         /// Drops the connector of a table or schema, and the replication slot of the last one. Rows stay.
         pub async fn drop_connector(
             &mut self,
             request: impl tonic::IntoRequest<super::DatasetRequest>,
-        ) -> std::result::Result<tonic::Response<super::DropConnectorResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::DropConnectorResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/DropConnector");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DropConnector",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "DropConnector"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DropConnector"));
             self.inner.unary(req, path, codec).await
         }
         /// Requests or schedules the comparison of followed tables with their sources. It does not wait:
@@ -2894,13 +3298,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::VerifyConnectorRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/VerifyConnector");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/VerifyConnector",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "VerifyConnector"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "VerifyConnector"));
             self.inner.unary(req, path, codec).await
         }
         /// Backs up the cluster from this node, copying only what the location lacks. It is safe to retry,
@@ -2908,15 +3320,25 @@ pub mod lake_client {
         pub async fn create_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateBackupRequest>,
-        ) -> std::result::Result<tonic::Response<super::CreateBackupResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::CreateBackupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/CreateBackup");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/CreateBackup",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "CreateBackup"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "CreateBackup"));
             self.inner.unary(req, path, codec).await
         }
         /// Drops a table and deletes its data at once, so that UNDROP TABLE cannot bring it back.
@@ -2924,13 +3346,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DatasetRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/DropAndPurge");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DropAndPurge",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "DropAndPurge"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DropAndPurge"));
             self.inner.unary(req, path, codec).await
         }
         /// Reports what MERGE BRANCH would do, and its conflicts. To work on a branch, send its name in the
@@ -2938,15 +3368,25 @@ pub mod lake_client {
         pub async fn diff_branch(
             &mut self,
             request: impl tonic::IntoRequest<super::DiffBranchRequest>,
-        ) -> std::result::Result<tonic::Response<super::DiffBranchResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::DiffBranchResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/DiffBranch");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DiffBranch",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "DiffBranch"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DiffBranch"));
             self.inner.unary(req, path, codec).await
         }
         /// Streams the changes of a table or view in log order, with a message at least every second. It
@@ -2958,13 +3398,21 @@ pub mod lake_client {
             tonic::Response<tonic::codec::Streaming<super::ChangeBatch>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/FollowChanges");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/FollowChanges",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "FollowChanges"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "FollowChanges"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Deletes the rows of some keys, and begins to erase them from all history and all files. It
@@ -2973,9 +3421,14 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::EraseRequest>,
         ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Erase");
             let mut req = request.into_request();
@@ -2988,13 +3441,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::EraseRequest>,
         ) -> std::result::Result<tonic::Response<super::ErasurePreview>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/PreviewErasure");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/PreviewErasure",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "PreviewErasure"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "PreviewErasure"));
             self.inner.unary(req, path, codec).await
         }
         /// Reports the progress or the receipt of an erasure.
@@ -3002,13 +3463,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ErasureRequest>,
         ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/GetErasure");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/GetErasure",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "GetErasure"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "GetErasure"));
             self.inner.unary(req, path, codec).await
         }
         /// Has every member check a completed erasure. Poll GetErasure until it is `complete` again.
@@ -3016,13 +3485,21 @@ pub mod lake_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ErasureRequest>,
         ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/VerifyErasure");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/VerifyErasure",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "VerifyErasure"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "VerifyErasure"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -3038,12 +3515,18 @@ pub mod lake_server {
         async fn open_session(
             &self,
             request: tonic::Request<super::OpenSessionRequest>,
-        ) -> std::result::Result<tonic::Response<super::OpenSessionResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::OpenSessionResponse>,
+            tonic::Status,
+        >;
         /// Creates a table. Idempotent for the same name, schema and options.
         async fn register(
             &self,
             request: tonic::Request<super::RegisterRequest>,
-        ) -> std::result::Result<tonic::Response<super::RegisterResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RegisterResponse>,
+            tonic::Status,
+        >;
         /// Applies schema changes to a table atomically.
         async fn evolve(
             &self,
@@ -3083,7 +3566,10 @@ pub mod lake_server {
         async fn list_datasets(
             &self,
             request: tonic::Request<super::ListDatasetsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListDatasetsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListDatasetsResponse>,
+            tonic::Status,
+        >;
         /// Describes a table.
         async fn get_dataset(
             &self,
@@ -3092,7 +3578,8 @@ pub mod lake_server {
         /// Server streaming response type for the Query method.
         type QueryStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::QueryResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Runs a query on one snapshot. The first message has the log index and the schema.
         async fn query(
@@ -3123,23 +3610,35 @@ pub mod lake_server {
         async fn list_members(
             &self,
             request: tonic::Request<super::ListMembersRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListMembersResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListMembersResponse>,
+            tonic::Status,
+        >;
         /// Changes the cluster membership or transfers leadership.
         async fn change_members(
             &self,
             request: tonic::Request<super::ChangeMembersRequest>,
-        ) -> std::result::Result<tonic::Response<super::ChangeMembersResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeMembersResponse>,
+            tonic::Status,
+        >;
         /// Replaces this node's state with a peer's. The node must be quarantined, and serves no requests
         /// until the reinstall is complete.
         async fn reinstall(
             &self,
             request: tonic::Request<super::ReinstallRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReinstallResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ReinstallResponse>,
+            tonic::Status,
+        >;
         /// Lists the users, sorted by name. A non-admin sees only their own entry.
         async fn list_users(
             &self,
             request: tonic::Request<super::ListUsersRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListUsersResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListUsersResponse>,
+            tonic::Status,
+        >;
         /// Changes a user, secret, role or grant. The change takes effect on each node once it has applied
         /// the returned index.
         async fn change_access(
@@ -3150,7 +3649,10 @@ pub mod lake_server {
         async fn list_buckets(
             &self,
             request: tonic::Request<super::ListBucketsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListBucketsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListBucketsResponse>,
+            tonic::Status,
+        >;
         /// Adds a shared bucket after checking that it is reachable.
         async fn put_bucket(
             &self,
@@ -3185,12 +3687,18 @@ pub mod lake_server {
         async fn list_views(
             &self,
             request: tonic::Request<super::ListViewsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListViewsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListViewsResponse>,
+            tonic::Status,
+        >;
         /// Creates a table and sets its Lance option atomically. Idempotent like Register.
         async fn register_with(
             &self,
             request: tonic::Request<super::RegisterWithRequest>,
-        ) -> std::result::Result<tonic::Response<super::RegisterResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RegisterResponse>,
+            tonic::Status,
+        >;
         /// Turns a table's Lance option on or off. The Lance table is written or deleted in the background.
         async fn set_lance(
             &self,
@@ -3210,16 +3718,23 @@ pub mod lake_server {
         async fn optimize(
             &self,
             request: tonic::Request<super::DatasetRequest>,
-        ) -> std::result::Result<tonic::Response<super::OptimizeResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::OptimizeResponse>,
+            tonic::Status,
+        >;
         /// Reports a table's row count, Lance table and indexes.
         async fn get_stats(
             &self,
             request: tonic::Request<super::GetStatsRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetStatsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::GetStatsResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Search method.
         type SearchStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::QueryResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Runs a vector, full-text or hybrid search. The result is streamed as for Query.
         async fn search(
@@ -3229,13 +3744,17 @@ pub mod lake_server {
         /// Server streaming response type for the GetDocument method.
         type GetDocumentStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::QueryResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Fetches the rows with an ID, streamed as for Query. Fails with NOT_FOUND if there is none.
         async fn get_document(
             &self,
             request: tonic::Request<super::GetDocumentRequest>,
-        ) -> std::result::Result<tonic::Response<Self::GetDocumentStream>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<Self::GetDocumentStream>,
+            tonic::Status,
+        >;
         /// Converts texts to vectors for a table, with the node's Ollama server. Writes nothing.
         async fn embed(
             &self,
@@ -3260,7 +3779,10 @@ pub mod lake_server {
         async fn list_profiles(
             &self,
             request: tonic::Request<super::ListProfilesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListProfilesResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListProfilesResponse>,
+            tonic::Status,
+        >;
         /// Makes a profile the active one, unloads the previous models and preloads its own.
         async fn activate_profile(
             &self,
@@ -3279,7 +3801,8 @@ pub mod lake_server {
         /// Server streaming response type for the AppendPipelined method.
         type AppendPipelinedStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::PipelinedResult, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Runs many small appends or upserts on one stream, without waiting for each response. They are
         /// independent: each is atomic, they may commit and be answered in any order, and several may share
@@ -3287,7 +3810,10 @@ pub mod lake_server {
         async fn append_pipelined(
             &self,
             request: tonic::Request<tonic::Streaming<super::PipelinedAppend>>,
-        ) -> std::result::Result<tonic::Response<Self::AppendPipelinedStream>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<Self::AppendPipelinedStream>,
+            tonic::Status,
+        >;
         /// Appends, upserts or replaces rows atomically, and records their lineage. The first message names
         /// the table; the rest carry rows.
         async fn load(
@@ -3315,7 +3841,10 @@ pub mod lake_server {
         async fn drop_connector(
             &self,
             request: tonic::Request<super::DatasetRequest>,
-        ) -> std::result::Result<tonic::Response<super::DropConnectorResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::DropConnectorResponse>,
+            tonic::Status,
+        >;
         /// Requests or schedules the comparison of followed tables with their sources. It does not wait:
         /// system.connectors shows the results.
         async fn verify_connector(
@@ -3327,7 +3856,10 @@ pub mod lake_server {
         async fn create_backup(
             &self,
             request: tonic::Request<super::CreateBackupRequest>,
-        ) -> std::result::Result<tonic::Response<super::CreateBackupResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::CreateBackupResponse>,
+            tonic::Status,
+        >;
         /// Drops a table and deletes its data at once, so that UNDROP TABLE cannot bring it back.
         async fn drop_and_purge(
             &self,
@@ -3338,18 +3870,25 @@ pub mod lake_server {
         async fn diff_branch(
             &self,
             request: tonic::Request<super::DiffBranchRequest>,
-        ) -> std::result::Result<tonic::Response<super::DiffBranchResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::DiffBranchResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the FollowChanges method.
         type FollowChangesStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ChangeBatch, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Streams the changes of a table or view in log order, with a message at least every second. It
         /// ends only with an error, or when the server stops. Resume it on any node with the last cursor.
         async fn follow_changes(
             &self,
             request: tonic::Request<super::FollowChangesRequest>,
-        ) -> std::result::Result<tonic::Response<Self::FollowChangesStream>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<Self::FollowChangesStream>,
+            tonic::Status,
+        >;
         /// Deletes the rows of some keys, and begins to erase them from all history and all files. It
         /// cannot be undone. Poll GetErasure until the state is `complete`.
         async fn erase(
@@ -3400,7 +3939,10 @@ pub mod lake_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -3454,16 +3996,21 @@ pub mod lake_server {
             match req.uri().path() {
                 "/alluvium.v1.Lake/OpenSession" => {
                     struct OpenSessionSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::OpenSessionRequest> for OpenSessionSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::OpenSessionRequest>
+                    for OpenSessionSvc<T> {
                         type Response = super::OpenSessionResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::OpenSessionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::open_session(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::open_session(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3491,15 +4038,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Register" => {
                     struct RegisterSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::RegisterRequest> for RegisterSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::RegisterRequest>
+                    for RegisterSvc<T> {
                         type Response = super::RegisterResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RegisterRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::register(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::register(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3527,15 +4080,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Evolve" => {
                     struct EvolveSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::EvolveRequest> for EvolveSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::EvolveRequest>
+                    for EvolveSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::EvolveRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::evolve(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::evolve(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3563,15 +4122,25 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Append" => {
                     struct AppendSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::ClientStreamingService<super::AppendRequest> for AppendSvc<T> {
+                    impl<
+                        T: Lake,
+                    > tonic::server::ClientStreamingService<super::AppendRequest>
+                    for AppendSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::AppendRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::AppendRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::append(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::append(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3599,15 +4168,25 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Tombstone" => {
                     struct TombstoneSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::ClientStreamingService<super::TombstoneRequest> for TombstoneSvc<T> {
+                    impl<
+                        T: Lake,
+                    > tonic::server::ClientStreamingService<super::TombstoneRequest>
+                    for TombstoneSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::TombstoneRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::TombstoneRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::tombstone(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::tombstone(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3635,15 +4214,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Seal" => {
                     struct SealSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest> for SealSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for SealSvc<T> {
                         type Response = super::SealResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DatasetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::seal(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::seal(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3671,15 +4256,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Compact" => {
                     struct CompactSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest> for CompactSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for CompactSvc<T> {
                         type Response = super::CompactResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DatasetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::compact(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::compact(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3707,15 +4298,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Expire" => {
                     struct ExpireSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ExpireRequest> for ExpireSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ExpireRequest>
+                    for ExpireSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ExpireRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::expire(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::expire(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3743,15 +4340,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Drop" => {
                     struct DropSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest> for DropSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for DropSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DatasetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::drop(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::drop(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3779,16 +4382,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ListDatasets" => {
                     struct ListDatasetsSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ListDatasetsRequest> for ListDatasetsSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ListDatasetsRequest>
+                    for ListDatasetsSvc<T> {
                         type Response = super::ListDatasetsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListDatasetsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::list_datasets(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::list_datasets(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3816,16 +4424,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/GetDataset" => {
                     struct GetDatasetSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::GetDatasetRequest> for GetDatasetSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::GetDatasetRequest>
+                    for GetDatasetSvc<T> {
                         type Response = super::Dataset;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetDatasetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::get_dataset(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::get_dataset(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3853,17 +4466,24 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Query" => {
                     struct QuerySvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::ServerStreamingService<super::QueryRequest> for QuerySvc<T> {
+                    impl<
+                        T: Lake,
+                    > tonic::server::ServerStreamingService<super::QueryRequest>
+                    for QuerySvc<T> {
                         type Response = super::QueryResponse;
                         type ResponseStream = T::QueryStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::QueryRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::query(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::query(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3891,15 +4511,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Execute" => {
                     struct ExecuteSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ExecuteRequest> for ExecuteSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ExecuteRequest>
+                    for ExecuteSvc<T> {
                         type Response = super::ExecuteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ExecuteRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::execute(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::execute(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3927,15 +4553,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Log" => {
                     struct LogSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::LogRequest> for LogSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::LogRequest>
+                    for LogSvc<T> {
                         type Response = super::LogResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LogRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::log(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::log(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3963,15 +4595,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Status" => {
                     struct StatusSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::StatusRequest> for StatusSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::StatusRequest>
+                    for StatusSvc<T> {
                         type Response = super::StatusResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StatusRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::status(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::status(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3999,15 +4637,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Verify" => {
                     struct VerifySvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::VerifyRequest> for VerifySvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::VerifyRequest>
+                    for VerifySvc<T> {
                         type Response = super::VerifyResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::VerifyRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::verify(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::verify(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4035,16 +4679,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ListMembers" => {
                     struct ListMembersSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ListMembersRequest> for ListMembersSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ListMembersRequest>
+                    for ListMembersSvc<T> {
                         type Response = super::ListMembersResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListMembersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::list_members(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::list_members(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4072,16 +4721,23 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ChangeMembers" => {
                     struct ChangeMembersSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ChangeMembersRequest> for ChangeMembersSvc<T> {
+                    impl<
+                        T: Lake,
+                    > tonic::server::UnaryService<super::ChangeMembersRequest>
+                    for ChangeMembersSvc<T> {
                         type Response = super::ChangeMembersResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ChangeMembersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::change_members(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::change_members(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4109,15 +4765,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Reinstall" => {
                     struct ReinstallSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ReinstallRequest> for ReinstallSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ReinstallRequest>
+                    for ReinstallSvc<T> {
                         type Response = super::ReinstallResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ReinstallRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::reinstall(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::reinstall(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4145,15 +4807,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ListUsers" => {
                     struct ListUsersSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ListUsersRequest> for ListUsersSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ListUsersRequest>
+                    for ListUsersSvc<T> {
                         type Response = super::ListUsersResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListUsersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::list_users(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::list_users(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4181,16 +4849,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ChangeAccess" => {
                     struct ChangeAccessSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ChangeAccessRequest> for ChangeAccessSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ChangeAccessRequest>
+                    for ChangeAccessSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ChangeAccessRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::change_access(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::change_access(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4218,16 +4891,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ListBuckets" => {
                     struct ListBucketsSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ListBucketsRequest> for ListBucketsSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ListBucketsRequest>
+                    for ListBucketsSvc<T> {
                         type Response = super::ListBucketsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListBucketsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::list_buckets(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::list_buckets(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4255,15 +4933,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/PutBucket" => {
                     struct PutBucketSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::PutBucketRequest> for PutBucketSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::PutBucketRequest>
+                    for PutBucketSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PutBucketRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::put_bucket(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::put_bucket(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4291,16 +4975,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/DropBucket" => {
                     struct DropBucketSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DropBucketRequest> for DropBucketSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DropBucketRequest>
+                    for DropBucketSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DropBucketRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::drop_bucket(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::drop_bucket(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4328,15 +5017,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/SetRescue" => {
                     struct SetRescueSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::SetRescueRequest> for SetRescueSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::SetRescueRequest>
+                    for SetRescueSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SetRescueRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::set_rescue(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::set_rescue(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4364,16 +5059,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/MoveDataset" => {
                     struct MoveDatasetSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::MoveDatasetRequest> for MoveDatasetSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::MoveDatasetRequest>
+                    for MoveDatasetSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::MoveDatasetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::move_dataset(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::move_dataset(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4401,15 +5101,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/PutView" => {
                     struct PutViewSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::PutViewRequest> for PutViewSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::PutViewRequest>
+                    for PutViewSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PutViewRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::put_view(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::put_view(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4437,15 +5143,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/DropView" => {
                     struct DropViewSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DropViewRequest> for DropViewSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DropViewRequest>
+                    for DropViewSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DropViewRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::drop_view(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::drop_view(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4473,15 +5185,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ListViews" => {
                     struct ListViewsSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ListViewsRequest> for ListViewsSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ListViewsRequest>
+                    for ListViewsSvc<T> {
                         type Response = super::ListViewsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListViewsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::list_views(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::list_views(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4509,16 +5227,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/RegisterWith" => {
                     struct RegisterWithSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::RegisterWithRequest> for RegisterWithSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::RegisterWithRequest>
+                    for RegisterWithSvc<T> {
                         type Response = super::RegisterResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RegisterWithRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::register_with(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::register_with(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4546,15 +5269,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/SetLance" => {
                     struct SetLanceSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::SetLanceRequest> for SetLanceSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::SetLanceRequest>
+                    for SetLanceSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SetLanceRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::set_lance(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::set_lance(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4582,16 +5311,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/CreateIndex" => {
                     struct CreateIndexSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::CreateIndexRequest> for CreateIndexSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::CreateIndexRequest>
+                    for CreateIndexSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CreateIndexRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::create_index(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::create_index(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4619,15 +5353,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/DropIndex" => {
                     struct DropIndexSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DropIndexRequest> for DropIndexSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DropIndexRequest>
+                    for DropIndexSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DropIndexRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::drop_index(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::drop_index(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4655,15 +5395,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Optimize" => {
                     struct OptimizeSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest> for OptimizeSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for OptimizeSvc<T> {
                         type Response = super::OptimizeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DatasetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::optimize(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::optimize(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4691,15 +5437,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/GetStats" => {
                     struct GetStatsSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::GetStatsRequest> for GetStatsSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::GetStatsRequest>
+                    for GetStatsSvc<T> {
                         type Response = super::GetStatsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetStatsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::get_stats(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::get_stats(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4727,17 +5479,24 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Search" => {
                     struct SearchSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::ServerStreamingService<super::SearchRequest> for SearchSvc<T> {
+                    impl<
+                        T: Lake,
+                    > tonic::server::ServerStreamingService<super::SearchRequest>
+                    for SearchSvc<T> {
                         type Response = super::QueryResponse;
                         type ResponseStream = T::SearchStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SearchRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::search(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::search(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4765,20 +5524,24 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/GetDocument" => {
                     struct GetDocumentSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::ServerStreamingService<super::GetDocumentRequest>
-                        for GetDocumentSvc<T>
-                    {
+                    impl<
+                        T: Lake,
+                    > tonic::server::ServerStreamingService<super::GetDocumentRequest>
+                    for GetDocumentSvc<T> {
                         type Response = super::QueryResponse;
                         type ResponseStream = T::GetDocumentStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetDocumentRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::get_document(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::get_document(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4806,15 +5569,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Embed" => {
                     struct EmbedSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::EmbedRequest> for EmbedSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::EmbedRequest>
+                    for EmbedSvc<T> {
                         type Response = super::EmbedResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::EmbedRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::embed(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::embed(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4842,16 +5611,23 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/AppendEmbedded" => {
                     struct AppendEmbeddedSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::AppendEmbeddedRequest> for AppendEmbeddedSvc<T> {
+                    impl<
+                        T: Lake,
+                    > tonic::server::UnaryService<super::AppendEmbeddedRequest>
+                    for AppendEmbeddedSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::AppendEmbeddedRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::append_embedded(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::append_embedded(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4879,16 +5655,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/PutProfile" => {
                     struct PutProfileSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::PutProfileRequest> for PutProfileSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::PutProfileRequest>
+                    for PutProfileSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PutProfileRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::put_profile(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::put_profile(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4916,16 +5697,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/DropProfile" => {
                     struct DropProfileSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ProfileRequest> for DropProfileSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ProfileRequest>
+                    for DropProfileSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ProfileRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::drop_profile(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::drop_profile(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4953,16 +5739,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ListProfiles" => {
                     struct ListProfilesSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ListProfilesRequest> for ListProfilesSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ListProfilesRequest>
+                    for ListProfilesSvc<T> {
                         type Response = super::ListProfilesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListProfilesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::list_profiles(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::list_profiles(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4990,16 +5781,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ActivateProfile" => {
                     struct ActivateProfileSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ProfileRequest> for ActivateProfileSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ProfileRequest>
+                    for ActivateProfileSvc<T> {
                         type Response = super::ActiveProfile;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ProfileRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::activate_profile(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::activate_profile(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5027,11 +5823,15 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/DeactivateProfile" => {
                     struct DeactivateProfileSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DeactivateProfileRequest>
-                        for DeactivateProfileSvc<T>
-                    {
+                    impl<
+                        T: Lake,
+                    > tonic::server::UnaryService<super::DeactivateProfileRequest>
+                    for DeactivateProfileSvc<T> {
                         type Response = super::ActiveProfile;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeactivateProfileRequest>,
@@ -5067,11 +5867,15 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/GetActiveProfile" => {
                     struct GetActiveProfileSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::GetActiveProfileRequest>
-                        for GetActiveProfileSvc<T>
-                    {
+                    impl<
+                        T: Lake,
+                    > tonic::server::UnaryService<super::GetActiveProfileRequest>
+                    for GetActiveProfileSvc<T> {
                         type Response = super::ActiveProfile;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetActiveProfileRequest>,
@@ -5107,18 +5911,24 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/AppendPipelined" => {
                     struct AppendPipelinedSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::StreamingService<super::PipelinedAppend> for AppendPipelinedSvc<T> {
+                    impl<T: Lake> tonic::server::StreamingService<super::PipelinedAppend>
+                    for AppendPipelinedSvc<T> {
                         type Response = super::PipelinedResult;
                         type ResponseStream = T::AppendPipelinedStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::PipelinedAppend>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::PipelinedAppend>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::append_pipelined(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::append_pipelined(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5146,15 +5956,23 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Load" => {
                     struct LoadSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::ClientStreamingService<super::LoadRequest> for LoadSvc<T> {
+                    impl<
+                        T: Lake,
+                    > tonic::server::ClientStreamingService<super::LoadRequest>
+                    for LoadSvc<T> {
                         type Response = super::LoadResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<tonic::Streaming<super::LoadRequest>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::load(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::load(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5182,16 +6000,25 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/LoadTables" => {
                     struct LoadTablesSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::ClientStreamingService<super::LoadTablesRequest> for LoadTablesSvc<T> {
+                    impl<
+                        T: Lake,
+                    > tonic::server::ClientStreamingService<super::LoadTablesRequest>
+                    for LoadTablesSvc<T> {
                         type Response = super::LoadResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::LoadTablesRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::LoadTablesRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::load_tables(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::load_tables(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5219,15 +6046,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Import" => {
                     struct ImportSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ImportRequest> for ImportSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ImportRequest>
+                    for ImportSvc<T> {
                         type Response = super::ImportResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ImportRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::import(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::import(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5255,16 +6088,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/ResumeConnector" => {
                     struct ResumeConnectorSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest> for ResumeConnectorSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for ResumeConnectorSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DatasetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::resume_connector(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::resume_connector(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5292,16 +6130,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/DropConnector" => {
                     struct DropConnectorSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest> for DropConnectorSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for DropConnectorSvc<T> {
                         type Response = super::DropConnectorResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DatasetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::drop_connector(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::drop_connector(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5329,16 +6172,23 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/VerifyConnector" => {
                     struct VerifyConnectorSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::VerifyConnectorRequest> for VerifyConnectorSvc<T> {
+                    impl<
+                        T: Lake,
+                    > tonic::server::UnaryService<super::VerifyConnectorRequest>
+                    for VerifyConnectorSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::VerifyConnectorRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::verify_connector(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::verify_connector(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5366,16 +6216,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/CreateBackup" => {
                     struct CreateBackupSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::CreateBackupRequest> for CreateBackupSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::CreateBackupRequest>
+                    for CreateBackupSvc<T> {
                         type Response = super::CreateBackupResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CreateBackupRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::create_backup(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::create_backup(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5403,16 +6258,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/DropAndPurge" => {
                     struct DropAndPurgeSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest> for DropAndPurgeSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for DropAndPurgeSvc<T> {
                         type Response = super::WriteResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DatasetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::drop_and_purge(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::drop_and_purge(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5440,16 +6300,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/DiffBranch" => {
                     struct DiffBranchSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::DiffBranchRequest> for DiffBranchSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::DiffBranchRequest>
+                    for DiffBranchSvc<T> {
                         type Response = super::DiffBranchResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DiffBranchRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::diff_branch(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::diff_branch(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5477,20 +6342,24 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/FollowChanges" => {
                     struct FollowChangesSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::ServerStreamingService<super::FollowChangesRequest>
-                        for FollowChangesSvc<T>
-                    {
+                    impl<
+                        T: Lake,
+                    > tonic::server::ServerStreamingService<super::FollowChangesRequest>
+                    for FollowChangesSvc<T> {
                         type Response = super::ChangeBatch;
                         type ResponseStream = T::FollowChangesStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::FollowChangesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::follow_changes(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::follow_changes(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5518,15 +6387,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/Erase" => {
                     struct EraseSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::EraseRequest> for EraseSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::EraseRequest>
+                    for EraseSvc<T> {
                         type Response = super::Erasure;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::EraseRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Lake>::erase(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::erase(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5554,16 +6429,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/PreviewErasure" => {
                     struct PreviewErasureSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::EraseRequest> for PreviewErasureSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::EraseRequest>
+                    for PreviewErasureSvc<T> {
                         type Response = super::ErasurePreview;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::EraseRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::preview_erasure(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::preview_erasure(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5591,16 +6471,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/GetErasure" => {
                     struct GetErasureSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ErasureRequest> for GetErasureSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ErasureRequest>
+                    for GetErasureSvc<T> {
                         type Response = super::Erasure;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ErasureRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::get_erasure(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::get_erasure(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5628,16 +6513,21 @@ pub mod lake_server {
                 }
                 "/alluvium.v1.Lake/VerifyErasure" => {
                     struct VerifyErasureSvc<T: Lake>(pub Arc<T>);
-                    impl<T: Lake> tonic::server::UnaryService<super::ErasureRequest> for VerifyErasureSvc<T> {
+                    impl<T: Lake> tonic::server::UnaryService<super::ErasureRequest>
+                    for VerifyErasureSvc<T> {
                         type Response = super::Erasure;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ErasureRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Lake>::verify_erasure(&inner, request).await };
+                            let fut = async move {
+                                <T as Lake>::verify_erasure(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5663,16 +6553,25 @@ pub mod lake_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -6177,8 +7076,8 @@ pub struct StatementError {
 }
 /// Generated client implementations.
 pub mod admin_client {
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// What the admin console, `alluvium top` and `alluvium debug bundle` read. Except for SQL, every
     /// method reads the responding node's own state, so it works without a quorum and may be stale.
     /// Changes are made through the Lake service. Errors are those of the Lake service.
@@ -6220,13 +7119,14 @@ pub mod admin_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             AdminClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -6270,55 +7170,93 @@ pub mod admin_client {
             tonic::Response<tonic::codec::Streaming<super::LiveStatus>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Admin/WatchStatus");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/WatchStatus",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "WatchStatus"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "WatchStatus"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Lists one page of the tables and views that the user may read, sorted by name.
         pub async fn list_tables(
             &mut self,
             request: impl tonic::IntoRequest<super::ListTablesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListTablesResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ListTablesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Admin/ListTables");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/ListTables",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "ListTables"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "ListTables"));
             self.inner.unary(req, path, codec).await
         }
         /// Describes a table with its policy, indexes and data files, or a view.
         pub async fn describe_table(
             &mut self,
             request: impl tonic::IntoRequest<super::DescribeTableRequest>,
-        ) -> std::result::Result<tonic::Response<super::DescribeTableResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeTableResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Admin/DescribeTable");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/DescribeTable",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "DescribeTable"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "DescribeTable"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists one page of the committed log entries that match a filter, newest first.
         pub async fn list_log(
             &mut self,
             request: impl tonic::IntoRequest<super::ListLogRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListLogResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ListLogResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Admin/ListLog");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/ListLog",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "ListLog"));
             self.inner.unary(req, path, codec).await
@@ -6332,9 +7270,14 @@ pub mod admin_client {
             tonic::Response<tonic::codec::Streaming<super::SqlResult>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Admin/RunSql");
             let mut req = request.into_request();
@@ -6350,13 +7293,21 @@ pub mod admin_client {
             tonic::Response<tonic::codec::Streaming<super::StatementResponse>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Admin/RunStatements");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/RunStatements",
+            );
             let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "RunStatements"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "RunStatements"));
             self.inner.streaming(req, path, codec).await
         }
         /// Reports the node's metrics and settings, without secrets.
@@ -6364,28 +7315,46 @@ pub mod admin_client {
             &mut self,
             request: impl tonic::IntoRequest<super::GetDiagnosticsRequest>,
         ) -> std::result::Result<tonic::Response<super::Diagnostics>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Admin/GetDiagnostics");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/GetDiagnostics",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "GetDiagnostics"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "GetDiagnostics"));
             self.inner.unary(req, path, codec).await
         }
         /// Reports this node's backup schedule, and lists the backups at a location.
         pub async fn list_backups(
             &mut self,
             request: impl tonic::IntoRequest<super::ListBackupsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListBackupsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Admin/ListBackups");
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/ListBackups",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "ListBackups"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "ListBackups"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -6399,24 +7368,34 @@ pub mod admin_server {
         /// Server streaming response type for the WatchStatus method.
         type WatchStatusStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::LiveStatus, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Streams the node's status, about once a second, until the client cancels or the node stops.
         /// The credentials are checked again for each message.
         async fn watch_status(
             &self,
             request: tonic::Request<super::WatchStatusRequest>,
-        ) -> std::result::Result<tonic::Response<Self::WatchStatusStream>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<Self::WatchStatusStream>,
+            tonic::Status,
+        >;
         /// Lists one page of the tables and views that the user may read, sorted by name.
         async fn list_tables(
             &self,
             request: tonic::Request<super::ListTablesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListTablesResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListTablesResponse>,
+            tonic::Status,
+        >;
         /// Describes a table with its policy, indexes and data files, or a view.
         async fn describe_table(
             &self,
             request: tonic::Request<super::DescribeTableRequest>,
-        ) -> std::result::Result<tonic::Response<super::DescribeTableResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeTableResponse>,
+            tonic::Status,
+        >;
         /// Lists one page of the committed log entries that match a filter, newest first.
         async fn list_log(
             &self,
@@ -6425,7 +7404,8 @@ pub mod admin_server {
         /// Server streaming response type for the RunSql method.
         type RunSqlStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SqlResult, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Runs the statements of a script in order and stops at the first error. Sends one message per
         /// statement, with its rows as text. Cancelling the call cancels the running query.
@@ -6436,14 +7416,18 @@ pub mod admin_server {
         /// Server streaming response type for the RunStatements method.
         type RunStatementsStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::StatementResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Runs one statement for each request. It commits by itself unless it follows BEGIN. A
         /// transaction is rolled back if the call ends, or after 15 minutes without a request.
         async fn run_statements(
             &self,
             request: tonic::Request<tonic::Streaming<super::StatementRequest>>,
-        ) -> std::result::Result<tonic::Response<Self::RunStatementsStream>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<Self::RunStatementsStream>,
+            tonic::Status,
+        >;
         /// Reports the node's metrics and settings, without secrets.
         async fn get_diagnostics(
             &self,
@@ -6453,7 +7437,10 @@ pub mod admin_server {
         async fn list_backups(
             &self,
             request: tonic::Request<super::ListBackupsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListBackupsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupsResponse>,
+            tonic::Status,
+        >;
     }
     /// What the admin console, `alluvium top` and `alluvium debug bundle` read. Except for SQL, every
     /// method reads the responding node's own state, so it works without a quorum and may be stale.
@@ -6479,7 +7466,10 @@ pub mod admin_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -6533,20 +7523,24 @@ pub mod admin_server {
             match req.uri().path() {
                 "/alluvium.v1.Admin/WatchStatus" => {
                     struct WatchStatusSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::ServerStreamingService<super::WatchStatusRequest>
-                        for WatchStatusSvc<T>
-                    {
+                    impl<
+                        T: Admin,
+                    > tonic::server::ServerStreamingService<super::WatchStatusRequest>
+                    for WatchStatusSvc<T> {
                         type Response = super::LiveStatus;
                         type ResponseStream = T::WatchStatusStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::WatchStatusRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Admin>::watch_status(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::watch_status(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6574,16 +7568,21 @@ pub mod admin_server {
                 }
                 "/alluvium.v1.Admin/ListTables" => {
                     struct ListTablesSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::ListTablesRequest> for ListTablesSvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::ListTablesRequest>
+                    for ListTablesSvc<T> {
                         type Response = super::ListTablesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListTablesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Admin>::list_tables(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::list_tables(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6611,16 +7610,23 @@ pub mod admin_server {
                 }
                 "/alluvium.v1.Admin/DescribeTable" => {
                     struct DescribeTableSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::DescribeTableRequest> for DescribeTableSvc<T> {
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<super::DescribeTableRequest>
+                    for DescribeTableSvc<T> {
                         type Response = super::DescribeTableResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DescribeTableRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Admin>::describe_table(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::describe_table(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6648,15 +7654,21 @@ pub mod admin_server {
                 }
                 "/alluvium.v1.Admin/ListLog" => {
                     struct ListLogSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::ListLogRequest> for ListLogSvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::ListLogRequest>
+                    for ListLogSvc<T> {
                         type Response = super::ListLogResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListLogRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Admin>::list_log(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::list_log(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6684,17 +7696,24 @@ pub mod admin_server {
                 }
                 "/alluvium.v1.Admin/RunSql" => {
                     struct RunSqlSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::ServerStreamingService<super::RunSqlRequest> for RunSqlSvc<T> {
+                    impl<
+                        T: Admin,
+                    > tonic::server::ServerStreamingService<super::RunSqlRequest>
+                    for RunSqlSvc<T> {
                         type Response = super::SqlResult;
                         type ResponseStream = T::RunSqlStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RunSqlRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Admin>::run_sql(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::run_sql(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6722,18 +7741,26 @@ pub mod admin_server {
                 }
                 "/alluvium.v1.Admin/RunStatements" => {
                     struct RunStatementsSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::StreamingService<super::StatementRequest> for RunStatementsSvc<T> {
+                    impl<
+                        T: Admin,
+                    > tonic::server::StreamingService<super::StatementRequest>
+                    for RunStatementsSvc<T> {
                         type Response = super::StatementResponse;
                         type ResponseStream = T::RunStatementsStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::StatementRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::StatementRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Admin>::run_statements(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::run_statements(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6761,16 +7788,23 @@ pub mod admin_server {
                 }
                 "/alluvium.v1.Admin/GetDiagnostics" => {
                     struct GetDiagnosticsSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::GetDiagnosticsRequest> for GetDiagnosticsSvc<T> {
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<super::GetDiagnosticsRequest>
+                    for GetDiagnosticsSvc<T> {
                         type Response = super::Diagnostics;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::GetDiagnosticsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Admin>::get_diagnostics(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::get_diagnostics(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6798,16 +7832,21 @@ pub mod admin_server {
                 }
                 "/alluvium.v1.Admin/ListBackups" => {
                     struct ListBackupsSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::UnaryService<super::ListBackupsRequest> for ListBackupsSvc<T> {
+                    impl<T: Admin> tonic::server::UnaryService<super::ListBackupsRequest>
+                    for ListBackupsSvc<T> {
                         type Response = super::ListBackupsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListBackupsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Admin>::list_backups(&inner, request).await };
+                            let fut = async move {
+                                <T as Admin>::list_backups(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6833,16 +7872,25 @@ pub mod admin_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }

@@ -13,8 +13,9 @@ use crate::sequences;
 use alluvium_rows::cast::{DateOrder, cast, cast_in, holds_dates};
 use alluvium_sql::IN_DIALECT;
 use alluvium_types::Dialect;
-use arrow::array::{AsArray as _, StringArray};
+use arrow::array::{ArrayRef, AsArray as _, StringArray};
 use arrow::datatypes::{DataType, Field};
+use arrow::error::ArrowError;
 use datafusion::sql::sqlparser::ast::{CastKind, DataType as SqlType, TimezoneInfo, TypedString};
 
 use datafusion::sql::sqlparser::ast::{Expr, Value, VisitorMut};
@@ -34,6 +35,8 @@ use crate::plan::assignment::mark_single;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Defaults {
     columns: Vec<String>,
+    /// For each of those, whether it holds dates.
+    dates: Vec<bool>,
     /// Its parameter is the number of rows.
     query: Option<Statement>,
     /// The columns that take the next value of a sequence, which needs no query.
@@ -68,6 +71,7 @@ impl Defaults {
             found.has_call |= value.any_expr(|it| matches!(it, Expr::Function(_)));
             mark_single(&mut value, field);
             found.columns.push(field.name().clone());
+            found.dates.push(holds_dates(field.data_type()));
             items.push(build::item(value, field.name()));
         }
         if !items.is_empty() {
@@ -100,6 +104,23 @@ impl Defaults {
     #[must_use]
     pub fn columns(&self) -> &[String] {
         &self.columns
+    }
+
+    /// Names the columns of the result of [`Self::query`]. Text that is to become a date gets the
+    /// year first, so that the `DateStyle` of the writer cannot change it.
+    ///
+    /// # Errors
+    /// If Arrow fails.
+    pub fn named(&self, values: &[ArrayRef]) -> Result<Vec<(String, ArrayRef)>, ArrowError> {
+        let named =
+            self.columns.iter().zip(&self.dates).zip(values).map(|((name, is_date), values)| {
+                let values = match is_date {
+                    true => DateOrder::default().unambiguous_values(values)?,
+                    false => ArrayRef::clone(values),
+                };
+                Ok((name.clone(), values))
+            });
+        named.collect()
     }
 
     /// Returns the query that evaluates them for so many rows, if there are any.

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use arrow::datatypes::DataType;
 use datafusion::sql::sqlparser::ast::{
     AlterColumnOperation, AlterTableOperation, ColumnDef, DataType as SqlType, Expr, Ident, Query,
 };
 
+use alluvium_rows::cast::{DateOrder, holds_dates};
 use alluvium_state_machine::catalog;
 use alluvium_text_search::{TSQUERY, TSVECTOR};
 use alluvium_types::{ColumnChange, Field, Object, Property};
@@ -14,6 +16,7 @@ use super::column_clauses::altering_together;
 use super::ddl::{DdlAction, Reshaping};
 use super::{defaults, exact_name, spelled};
 use crate::error::{Error, invalid, unsupported};
+use crate::mode::{SqlMode, zone_named_by};
 use crate::parse::build::{self, Rows};
 use crate::parse::walk::Walk;
 use crate::parse::{has_subquery, normalized};
@@ -183,8 +186,7 @@ impl Planner {
         let columns = columns.collect::<Result<Vec<_>, _>>()?;
         check_once(&columns)?;
         for (column, retype) in columns.into_iter().zip(retypes) {
-            let change =
-                if retype.only_casts() { ColumnChange::Type } else { ColumnChange::Computed };
+            let only_casts = retype.only_casts();
             let Retype { to, using, .. } = retype;
             check_text_search(old.declared_types.get(&column), &to)?;
             let altered =
@@ -192,9 +194,10 @@ impl Planner {
             let (field, own) = self.field(altered, within).await?;
             let new = arrow_field(&field);
             properties.extend(own);
+            let from = table.arrow.field_with_name(&column).expect("it is a column");
+            let types = (from.data_type(), new.data_type());
             if let Some(default) = old.defaults.get(&column) {
-                let from = table.arrow.field_with_name(&column).expect("it is a column");
-                let kept = defaults::retyped(default, (from.data_type(), new.data_type()), scope)?;
+                let kept = defaults::retyped(default, types, scope)?;
                 properties.extend(kept.map(|it| Property::Default(column.clone(), Some(it))));
             }
             if let Some(mut value) = using {
@@ -204,12 +207,23 @@ impl Planner {
                 mark_single(&mut value, &new);
                 values.push((column.clone(), value));
             }
-            changes.push(change(column, field.data_type));
+            changes.push(ColumnChange::Type(column.clone(), field.data_type));
+            if !only_casts || depends_on_session(types, &scope.mode) {
+                changes.push(ColumnChange::Computed(column));
+            }
         }
         let rows = (!values.is_empty()).then(|| scope.derive(converted(table, &values)));
         let (table, change) = (table.name().to_owned(), changes.remove(0));
         Ok(DdlAction::Reshape(Reshaping { table, change, further: changes, rows, properties }))
     }
+}
+
+/// Returns whether a cast may give other values than it does with the default settings.
+fn depends_on_session((from, to): (&DataType, &DataType), mode: &SqlMode) -> bool {
+    let has_zone = [from, to].into_iter().any(|it| zone_named_by(it).is_some());
+    (mode.zone.is_some() && has_zone)
+        || (mode.style.date_order != DateOrder::default() && holds_dates(to) && !holds_dates(from))
+        || (mode.style.extra_float_digits.is_some() && from.is_floating())
 }
 
 fn arrow_field(field: &Field) -> arrow::datatypes::Field {

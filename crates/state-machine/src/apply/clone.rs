@@ -6,8 +6,8 @@
 
 use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{
-    CatalogFault, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex, Object, Outcome,
-    Rejection, Schema, SequenceId,
+    CatalogFault, Constraint, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex, Object,
+    Outcome, Rejection, Schema, SequenceId,
 };
 
 use super::draft::{Draft, Stop};
@@ -92,18 +92,30 @@ fn properties_at(draft: &Draft<'_>, source: DatasetKey, at: LogIndex) -> Result<
     if then == now.properties {
         return Ok(then);
     }
-    then.constraints.retain_mut(|old| {
-        if old.foreign_key().is_none() {
-            return true;
+    let branch = catalog::branch_of(draft.view(), source)?;
+    let names = crate::OnBranch::new(draft.view(), branch.as_deref());
+    let target = |constraint: &Constraint, at| -> Result<_, ViewError> {
+        let Some(key) = constraint.foreign_key() else { return Ok(None) };
+        Ok(catalog::name_record(&names, &key.table, at)?.map(|it| it.dataset))
+    };
+    for mut old in std::mem::take(&mut then.constraints) {
+        if old.foreign_key().is_some() {
+            let renamed = |it: &String| properties::renamed(it, &schema.fields, &now.schema.fields);
+            let (columns, mut same) = (Vec::from_iter(old.columns.iter().map(renamed)), Vec::new());
+            for it in now.properties.constraints.iter().filter(|it| it.foreign_key().is_some()) {
+                if it.columns.iter().cloned().map(Some).eq(columns.clone())
+                    && target(it, LogIndex::MAX)? == target(&old, at)?
+                {
+                    same.push(it);
+                }
+            }
+            let Some(present) = same.into_iter().min_by_key(|it| it.name != old.name) else {
+                continue;
+            };
+            old.kind.clone_from(&present.kind);
         }
-        let renamed = |it: &String| properties::renamed(it, &schema.fields, &now.schema.fields);
-        let columns = Vec::from_iter(old.columns.iter().map(renamed));
-        let same = now.properties.constraints.iter().filter(|it| {
-            it.foreign_key().is_some() && it.columns.iter().cloned().map(Some).eq(columns.clone())
-        });
-        let present = same.min_by_key(|it| it.name != old.name);
-        present.map(|it| old.kind.clone_from(&it.kind)).is_some()
-    });
+        then.constraints.push(old);
+    }
     for (column, default) in then.defaults.clone() {
         for id in SequenceId::all_in(&default) {
             if catalog::sequence(draft.view(), id)?.is_none_or(|it| it.is_dropped) {

@@ -41,6 +41,9 @@ pub(super) fn apply(
         if before.is_none() {
             draft.put(table, key, &catalog::NamespaceId(draft.index))?;
         } else if current.is_none() && draft.view().get(table, &key)?.is_some() {
+            if branch.is_none() {
+                disown_dropped_tables(draft, name)?;
+            }
             draft.delete(table, key);
         }
     }
@@ -59,6 +62,26 @@ pub(super) fn apply(
     match base.is_some() || current.is_some() {
         true => draft.put(Table::BranchNamespace, key, &BranchNamespace { base, current })?,
         false => draft.delete(Table::BranchNamespace, key),
+    }
+    Ok(())
+}
+
+/// If this entry has created a schema that it drops, a successor could get the same identity. The
+/// tables that were dropped from it then get one that no schema has.
+fn disown_dropped_tables(draft: &mut Draft<'_>, schema: &str) -> Result<(), Stop> {
+    let own = Some(catalog::NamespaceId(draft.index));
+    if catalog::namespace_id(draft.view(), schema)? != own {
+        return Ok(());
+    }
+    let prefix = format!("{schema}.");
+    for (dataset, _) in catalog::trash(draft.view())? {
+        let (table, key) =
+            (catalog::dataset(draft.view(), dataset, LogIndex::MAX)?, Key::dataset(dataset));
+        if table.is_some_and(|it| it.name.as_str().starts_with(&prefix))
+            && draft.record(Table::TrashNamespace, &key)? == Some(own)
+        {
+            draft.put(Table::TrashNamespace, key, &Some(catalog::NamespaceId(LogIndex::MAX)))?;
+        }
     }
     Ok(())
 }

@@ -36,14 +36,14 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Reshape) -> Result<(),
     let mut schema = catalog::schema(draft.view(), dataset, table.schema_version, LogIndex::MAX)?;
     let mut own = catalog::properties(draft.view(), &Object::Dataset(dataset))?;
     match &command.change {
-        None => {}
+        None | Some(ColumnChange::Computed(_)) => {}
         Some(ColumnChange::Rename { column, to, texts }) => {
             return rename(draft, &table, (column, to), texts);
         }
         Some(ColumnChange::Nullable(column, is_allowed)) => {
             field_of(&mut schema, column)?.nullable = *is_allowed;
         }
-        Some(ColumnChange::Type(column, to) | ColumnChange::Computed(column, to)) => {
+        Some(ColumnChange::Type(column, to)) => {
             let field = field_of(&mut schema, column)?;
             let id = field.id;
             field.data_type = to.clone();
@@ -67,13 +67,13 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Reshape) -> Result<(),
     let object = Object::Dataset(dataset);
     properties::put(draft, &object, &own)?;
     let version = evolve::replace_schema(draft, table, &schema, next_field)?;
-    if let Some(ColumnChange::Computed(column, _)) = &command.change {
+    if let Some(ColumnChange::Computed(column)) = &command.change {
         let mut all = catalog::computed_columns(draft.view(), dataset)?;
         let column = field_of(&mut schema, column)?.id;
         all.push(catalog::ComputedColumn { column, version, at: draft.index });
         draft.put(Table::ComputedColumn, Key::dataset(dataset), &all)?;
     }
-    if let Some(ColumnChange::Type(..) | ColumnChange::Computed(..)) = command.change {
+    if let Some(ColumnChange::Type(..)) = command.change {
         // The layout must suit the new type.
         properties::set(
             draft,

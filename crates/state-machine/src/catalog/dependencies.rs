@@ -11,7 +11,7 @@ use alluvium_types::{
     ViewDefinition,
 };
 
-use crate::catalog::{self, TableChange};
+use crate::catalog::{self, ComputedColumn, TableChange};
 use crate::record::{DatasetRecord, QueryViewRecord, ViewRecord};
 use crate::view::{View, ViewError};
 use crate::{Key, OnBranch, Table};
@@ -212,12 +212,14 @@ impl TableColumns<'_> {
         after: LogIndex,
     ) -> Result<Option<String>, ViewError> {
         let first = after.max(catalog::created_at(view, self.table)?);
-        let first = catalog::table_at(view, self.table, first)?;
-        for version in first.map_or(1, |it| it.schema_version.0)..self.version.0 {
+        let first = catalog::table_at(view, self.table, first)?.map_or(1, |it| it.schema_version.0);
+        for version in first..self.version.0 {
+            // The comparison with the first version covers all conversions.
+            let common = if version == first { SchemaVersion(first) } else { self.version };
             let version = SchemaVersion(version);
             let schema = &catalog::schema(view, self.table, version, LogIndex::MAX)?;
             let then = TableColumns { table: self.table, version, schema };
-            if let Some(column) = self.first_unmet(view, uses, then, (Matching::Id, version))? {
+            if let Some(column) = self.first_unmet(view, uses, then, (Matching::Id, common))? {
                 return Ok(Some(column));
             }
         }
@@ -244,15 +246,33 @@ impl TableColumns<'_> {
                 Some((own, found?))
             });
             let Some((own, found)) = both else { return Ok(Some(name.clone())) };
-            if !is_same_type(&own.data_type, &found.data_type)
-                && (!reliance.allows(&own.data_type, &found.data_type)
-                    || self.is_converted(view, own.id, common)?
-                    || other.is_converted(view, found.id, common)?)
+            let is_same = is_same_type(&own.data_type, &found.data_type);
+            // Within one table, equal types can also be the ends of a round trip.
+            let may_be_converted = !is_same || self.table == other.table;
+            if !(is_same || reliance.allows(&own.data_type, &found.data_type))
+                || self.is_computed(view, own.id, common)?
+                || (may_be_converted
+                    && (self.is_converted(view, own.id, common)?
+                        || other.is_converted(view, found.id, common)?))
             {
                 return Ok(Some(name.clone()));
             }
         }
         Ok(None)
+    }
+
+    /// Returns whether a conversion since a version is recorded to have computed a column.
+    fn is_computed(
+        self,
+        view: &dyn View,
+        column: FieldId,
+        since: SchemaVersion,
+    ) -> Result<bool, ViewError> {
+        let is_between = |it: &ComputedColumn| since < it.version && it.version <= self.version;
+        Ok(since < self.version
+            && catalog::computed_columns(view, self.table)?
+                .iter()
+                .any(|it| it.column == column && is_between(it)))
     }
 
     /// Returns whether an entry since a version has both retyped a column and replaced the rows, as

@@ -19,7 +19,7 @@ pub(crate) fn name_key(branch: Option<&str>, name: &DatasetName) -> (Table, Key)
     }
 }
 
-fn name_record(
+pub(crate) fn name_record(
     view: &dyn View,
     name: &DatasetName,
     at: LogIndex,

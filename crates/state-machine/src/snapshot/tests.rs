@@ -149,12 +149,12 @@ fn split(mut bytes: &[u8]) -> Vec<&[u8]> {
 #[test]
 fn a_newer_format_is_refused_by_name() {
     let mut bytes = export(&small_store());
-    bytes[4] = 9;
+    bytes[4] = 10;
     let mut header: [u8; HEADER_BYTES] = bytes[..HEADER_BYTES].try_into().expect("a header");
     seal_header(&mut header);
     bytes[..HEADER_BYTES].copy_from_slice(&header);
     let error = SnapshotReader::new(&mut bytes.as_slice()).map(|_| ()).expect_err("newer");
-    let expect = "the snapshot has format 9, but this version supports only up to 8";
+    let expect = "the snapshot has format 10, but this version supports only up to 9";
     assert_eq!(error.to_string(), expect);
 }
 

@@ -40,7 +40,7 @@ impl Workload {
                         ColumnChange::Enforced(is_on)
                     }
                     _ if DEPENDENCY_FORMAT <= self.format && index.0.is_multiple_of(5) => {
-                        ColumnChange::Computed(column(), alluvium_types::DataType::Utf8)
+                        ColumnChange::Computed(column())
                     }
                     is_on => ColumnChange::Nullable(column(), is_on),
                 });

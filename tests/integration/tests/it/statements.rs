@@ -26,7 +26,8 @@ impl Lake {
     }
 
     async fn refused(&self, text: &str, kind: ErrorKind, part: &str) {
-        let before = self.node.applied();
+        let format = || self.node.cluster_format().expect("is readable");
+        let (before, old_format) = (self.node.applied(), format());
         let error = self.node.execute(&Caller::named("test"), text).await.expect_err(text);
         let mut message = error.to_string();
         let mut source = std::error::Error::source(&error);
@@ -36,7 +37,11 @@ impl Lake {
         }
         assert_eq!(error.kind(), kind, "{text}: {message}");
         assert!(message.contains(part), "{text}: {message}");
-        assert!(self.node.applied().0 <= before.0 + 1, "{text}: a refusal is at most one entry");
+        let entries = self.node.applied().0 - before.0 - u64::from(old_format < format());
+        assert!(
+            entries <= 1,
+            "{text}: a refusal is at most one entry, besides a raise of the format"
+        );
     }
 
     /// The rows of a query, a line each, without the frame.

@@ -17,9 +17,7 @@ pub(super) fn reshape(Reshape { dataset, change }: &Reshape, name_of: TableNames
             format!("{table}: set not null of {column:?}")
         }
         Some(ColumnChange::Type(column, to)) => format!("{table}: change {column:?} to {to}"),
-        Some(ColumnChange::Computed(column, to)) => {
-            format!("{table}: change {column:?} to {to}, with computed values")
-        }
+        Some(ColumnChange::Computed(column)) => format!("{table}: compute {column:?}"),
         Some(ColumnChange::Key { columns, .. }) => {
             format!("{table}: set key ({})", columns.join(", "))
         }

@@ -47,19 +47,10 @@ impl Transaction {
     }
 
     pub(super) async fn reshape(&mut self, reshaping: Reshaping) -> Result<(), Error> {
-        let Reshaping { table, mut change, mut further, rows, properties, .. } = reshaping;
-        for change in further.iter_mut().chain([&mut change]) {
-            if let ColumnChange::Computed(column, to) = change
-                && !self.executor.proposer.can_record_dependencies().await?
-            {
-                *change = ColumnChange::Type(column.clone(), to.clone());
-            }
-        }
+        let Reshaping { table, change, further, rows, properties, .. } = reshaping;
         let (before, seen) = (self.writable(&table)?, Arc::clone(&self.pending));
-        let (dataset, is_retyped) = (
-            before.record.dataset,
-            matches!(change, ColumnChange::Type(..) | ColumnChange::Computed(..)),
-        );
+        let (dataset, is_retyped) =
+            (before.record.dataset, matches!(change, ColumnChange::Type(..)));
         self.expect(&before.record.name)?;
         if let ColumnChange::Rename { texts, .. } = &change {
             texts.iter().try_for_each(|(view, _)| self.expect(view))?;
@@ -68,6 +59,11 @@ impl Transaction {
         let rewrites = step.rewrites();
         self.push(Step::Reshape(step))?;
         for change in further {
+            if matches!(change, ColumnChange::Computed(_))
+                && !self.executor.proposer.can_record_dependencies().await?
+            {
+                continue;
+            }
             self.push(Step::Reshape(Reshape { dataset, change: Some(change) }))?;
         }
         for property in properties {

@@ -118,8 +118,11 @@ impl RowCheck {
             alluvium_rows::conform(&rows, schema).map_err(|error| error.moved_by(first_row))?;
         let rows = fit(declared_types, rows)?;
         if self.has_new_keys
-            && let Some((_, error)) = alluvium_rows::long_keys(schema, &rows)?.into_iter().next()
+            && let Some((row, error)) = alluvium_rows::long_keys(schema, &rows)?.into_iter().next()
         {
+            // A row that no entry can carry has the same error in every table.
+            alluvium_rows::split(&rows.slice(row, 1), None)
+                .map_err(|it| it.moved_by(first_row + row))?;
             return Err(error.into());
         }
         Ok(rows)

@@ -43,14 +43,14 @@ fn flip(path: &Path, at: u64) {
 async fn with_rows() -> Three {
     let cluster = Three::with_log(LogBytes { max: 1 << 30, ..LogBytes::SHORT }).await;
     register(&cluster.nodes[0]).await;
-    for first in [0, 2, 4, 6] {
-        let rows = wide_rows(first..first + 2, 200_000);
+    for first in [0, 100, 200, 300] {
+        let rows = wide_rows(first..first + 100, 4_000);
         insist(async || {
             Box::pin(cluster.nodes[0].append(&caller(), "t", vec![rows.clone()])).await
         })
         .await;
     }
-    cluster.check_same(8, 28).await;
+    cluster.check_same(400, 79_800).await;
     cluster
 }
 
@@ -120,7 +120,7 @@ async fn metadata_that_a_scrub_finds_damaged_is_built_anew() {
     let mut cluster = with_rows().await;
     cluster.members[2].scrub_every = OFTEN;
     cluster.restart(2).await;
-    cluster.check_same(8, 28).await;
+    cluster.check_same(400, 79_800).await;
     let dir = cluster.members[2].path();
     // RocksDB adds and replaces files meanwhile, and a file is empty while it is written.
     let mut corrupted = BTreeSet::new();

@@ -167,8 +167,8 @@ pub(crate) async fn purge_beyond(nodes: &[Node], index: LogIndex) {
     let mut next = 1_000_000;
     until("the logs begin later", async || {
         // Small ones: a purge leaves some behind, however long these are.
-        let rows = wide_rows(next..next + 2, 10_000);
-        next += 2;
+        let rows = wide_rows(next..next + 5, 4_000);
+        next += 5;
         insist(async || Box::pin(nodes[0].append(&caller(), "t", vec![rows.clone()])).await).await;
         for node in nodes {
             if node.status().await.expect("status").log.0 <= index {

@@ -121,6 +121,25 @@ impl Planner<'_> {
         Ok(())
     }
 
+    /// Records on main which of its columns get values that a `USING` of the branch has computed.
+    pub(super) fn merge_computed(
+        &mut self,
+        Versions { branch, main, columns, .. }: &Versions<'_>,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        let mut computed = catalog::computed_columns(self.executor.cx.view(), branch.dataset)?;
+        computed.retain(|it| self.start.index < it.at && it.at <= self.at);
+        for column in BTreeSet::from_iter(computed.iter().map(|it| it.column)) {
+            if let Some(field) =
+                field_of(&columns.base, column).and(field_of(&columns.merged, column))
+            {
+                let change = Some(ColumnChange::Computed(field.name.clone()));
+                self.push(Step::Reshape(Reshape { dataset: main.dataset, change }), report)?;
+            }
+        }
+        Ok(())
+    }
+
     fn merge_enforcement(
         &mut self,
         Versions { base, branch, main, .. }: &Versions<'_>,

@@ -276,6 +276,7 @@ impl<'a> Planner<'a> {
         let mut settings = Settings::merged(&versions, &mut report);
         settings.add_indexes(&versions, &own, &mut report);
         self.merge_constraints(&versions, &mut settings, &mut report)?;
+        self.merge_computed(&versions, &mut report)?;
         let is_altered = is_altered || settings.is_changed;
         self.configure(dataset, settings, &mut report)?;
         let (definition, is_limited) = self.fence(&versions, &mut report)?;
