@@ -395,10 +395,18 @@ class Model:
                     return True
                 # These changes rewrite the column.
                 is_shorter = kept.length and not (used.length and used.length <= kept.length)
+                # Only a simple view refuses a rewrite that keeps the stored type.
+                is_shorter = is_shorter and view.kind == "simple"
                 is_checked = kept.type != used.type and before.is_checked(used)
                 if is_converted(used, kept) or ((is_shorter or is_checked) and not is_merge):
                     return True
         return False
+
+    def lacks_view_column(self, table: Table, state: State) -> bool:
+        """Returns whether a branch lacks a name that a later view reads, and so may refuse DDL."""
+        used = ((view, it.id) for view in self.views_of(table) for it in view.columns)
+        names = (view.table.now.by_id(it).name for view, it in used if view.table is not table)
+        return not all(map(state.column, names))
 
     def stands_in(self, branch: str, name: str) -> bool:
         """Returns whether views read a branch's table of this name for one that it lacks."""

@@ -35,9 +35,12 @@ def statement(weight: float, *topics: str):
     return register
 
 
-def is_allowed(trial: Trial, table: Table, before: State, after: State) -> bool:
+def is_allowed(trial: Trial, table: Table, before: State, after: State) -> bool | None:
     if breaks_generated(before, after) or trial.model.breaks_view(table, before, after):
         return False
+    is_redefined = replace(before, rows=()) != replace(after, rows=())
+    if after.is_valid and is_redefined and trial.model.lacks_view_column(table, after):
+        return None
     return after.is_valid
 
 

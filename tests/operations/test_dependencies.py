@@ -327,3 +327,13 @@ def test_a_clone_of_the_past_gets_no_foreign_key_to_another_table(db):
     assert run(db, f"{listed} WHERE conrelid = 'earlier'::regclass") == [
         ("FOREIGN KEY (s) REFERENCES pa_renamed(id)",)
     ]
+
+
+def test_an_expiry_on_main_is_no_write_that_a_new_constraint_conflicts_with(node, db):
+    run(db, "CREATE TABLE ages (n INT); INSERT INTO ages VALUES (1); CREATE BRANCH checked")
+    with admin(node, "checked") as branch:
+        run(branch, "ALTER TABLE ages ADD CHECK (n > 0)")
+    node.cli("expire", "ages")
+    run(db, "MERGE BRANCH checked")
+    with pytest.raises(psycopg.errors.CheckViolation):
+        run(db, "INSERT INTO ages VALUES (0)")

@@ -95,7 +95,7 @@ impl Planner<'_> {
         }
         let view = self.executor.cx.view();
         let (is_written, mut is_limited) =
-            (self.start.index < catalog::counters(view, main.dataset)?.changed_at, false);
+            (catalog::is_written_since_base(view, (&self.start, *base), main)?, false);
         for name in BTreeSet::from_iter(old.iter().chain(&ours).map(|it| &it.name)) {
             let [old, ours, theirs] =
                 [&old, &ours, &theirs].map(|all| all.iter().find(|it| it.name == *name));
