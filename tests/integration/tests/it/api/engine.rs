@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_engine::backup::{Backup, Created};
-use alluvium_engine::erasure::{ErasedTable, Erasure, ReplacedFile};
+use alluvium_engine::erasure::{Erasure, ReplacedFile};
 use alluvium_engine::health::{Alarm, AlarmKind, Health, Notice};
 use alluvium_engine::search::{Mode, Search};
 use alluvium_engine::{
@@ -148,10 +148,9 @@ readable_fields! {
         keys_hash: String, state: &'static str, waiting_for: Vec<u64>, progress: Option<String>,
         completed_at_ms: Option<u64>, files: Vec<ReplacedFile>, members: Vec<u64>,
         backups: Vec<String>, backups_before: Option<LogIndex>, checked_by: Vec<u64>,
-        problems: Vec<String>, unreached: Vec<String>,
+        problems: Vec<String>,
     }
     ReplacedFile { object: String, blake3: String, rows: u64 }
-    ErasedTable { table: String, branch: Option<String>, is_dropped: bool, rows: u64, versions: u64 }
 }
 
 enums! {
@@ -318,7 +317,6 @@ async_functions! {
     Node::transfer_leader(&Node, u64) -> Result<(), Error>;
     Node::reinstall(&Node) -> Result<(), Error>;
     Node::erase(&Node, &Caller, &str, TombstoneKeys) -> Result<Erasure, Error>;
-    Node::preview_erasure(&Node, &str, TombstoneKeys) -> Result<Vec<ErasedTable>, Error>;
     Node::erasure(&Node, LogIndex) -> Result<Erasure, Error>;
     Node::verify_erasure(&Node, &Caller, LogIndex) -> Result<Erasure, Error>;
     Node::on_branch(&Node, &str) -> Result<Node, Error>;
