@@ -158,6 +158,7 @@ def test_the_time_zone_of_a_reader_selects_no_rows(db, clerk):
     run(db, "INSERT INTO calls VALUES (3, '2024-04-30 22:00Z'), (4, '2024-05-02 02:00Z')")
     first = "at::date = DATE '2024-05-01'"
     share(db, "calls_days", "SELECT id, at::date AS day FROM calls WHERE id < 3")
+    share(db, "calls_since", "SELECT id, at::date AS day FROM calls WHERE at > '2024-05-01 21:00'")
     share(db, "calls_simple", f"SELECT id FROM calls WHERE {first}")
     share(db, "calls_query", f"SELECT id + 0 AS id FROM calls WHERE {first}")
     share(db, "calls_nested", "SELECT id FROM calls_days WHERE day = DATE '2024-05-01'")
@@ -169,12 +170,13 @@ def test_the_time_zone_of_a_reader_selects_no_rows(db, clerk):
     for client in (db, clerk):
         for zone in ("UTC", "America/Lima", "Asia/Tokyo"):
             run(client, f"SET TIME ZONE '{zone}'")
-            for view, ids in (expected | {"tokyo": [1, 3]}).items():
+            for view, ids in (expected | {"tokyo": [1, 3], "since": [2, 4]}).items():
                 found = run(client, f"SELECT id FROM calls_{view} ORDER BY id")
                 assert [it for (it,) in found] == ids, (view, zone)
     # A local date would tell a restricted reader the hour.
-    day = "SELECT day::text FROM calls_days WHERE id = 2"
-    assert (run(db, day), run(clerk, day)) == ([("2024-05-02",)], [("2024-05-01",)])
+    for view in "calls_days", "calls_since":
+        day = f"SELECT day::text FROM {view} WHERE id = 2"
+        assert (run(db, day), run(clerk, day)) == ([("2024-05-02",)], [("2024-05-01",)])
     assert "zone" not in run(db, "SELECT pg_get_viewdef('calls_tokyo')")[0][0]
 
 

@@ -79,6 +79,7 @@ pub(crate) use keys::{for_statistics, without_key};
 pub(crate) use literals::decimal_literal;
 pub(crate) use rewrite::{edit_expressions, edit_up, is_comparison};
 pub(crate) use subqueries::{internal_call, with_nullable_conditions};
+pub(crate) use times::compared_time;
 pub(crate) use times::provisional_date;
 pub(crate) use typing::{Typing, typed_expr, typed_plan};
 pub(crate) use zones::fix_instants;

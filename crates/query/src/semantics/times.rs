@@ -49,6 +49,11 @@ impl Function for Instant {
     }
 }
 
+/// Returns an operand of a comparison without the conversion that typing puts around a time.
+pub(crate) fn compared_time(operand: &Expr) -> &Expr {
+    Instant::argument_of(operand).unwrap_or(operand)
+}
+
 /// The seconds of an interval, with 365.25 days to a year and 30 to each further month.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Seconds {

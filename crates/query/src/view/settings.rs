@@ -6,8 +6,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::datasource::source_as_provider;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
@@ -18,6 +18,7 @@ use alluvium_types::Dialect;
 
 use super::query::QueryViewTable;
 use crate::mode::{SqlMode, zone_named_by};
+use crate::semantics::compared_time;
 
 /// Returns the text to store for the query of a view.
 pub(crate) fn stored_query(mode: &SqlMode, sql: &str) -> String {
@@ -80,11 +81,42 @@ fn computes_with_time(node: &LogicalPlan) -> PlanResult<bool> {
     }
     let schema = merge_schema(&node.inputs());
     for expr in node.expressions().into_iter().map(Expr::unalias) {
-        if !matches!(expr, Expr::Column(_)) && expr.exists(|part| Ok(is_time(part, &schema)))? {
+        let walk = expr.apply(|part| {
+            Ok(match (compares_instants(part, &schema), is_time(part, &schema)) {
+                (true, _) => TreeNodeRecursion::Jump,
+                (false, true) => TreeNodeRecursion::Stop,
+                (false, false) => TreeNodeRecursion::Continue,
+            })
+        })?;
+        if !matches!(expr, Expr::Column(_)) && walk == TreeNodeRecursion::Stop {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+/// Returns whether an expression only compares stored instants and literals, which a view reads in
+/// UTC. That has the same result in every zone.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others may compute")]
+fn compares_instants(expr: &Expr, schema: &DFSchema) -> bool {
+    fn is_fixed(operand: &Expr, schema: &DFSchema) -> bool {
+        operand.get_type(schema).is_ok_and(|it| zone_named_by(&it).is_some())
+            && match operand {
+                Expr::Column(_) | Expr::Literal(..) => true,
+                Expr::Cast(cast) => {
+                    matches!(cast.expr.as_literal(), Some(ScalarValue::Utf8(_)))
+                        || is_fixed(&cast.expr, schema)
+                }
+                _ => false,
+            }
+    }
+    let operands = match expr {
+        Expr::BinaryExpr(it) if it.op.supports_propagation() => vec![&it.left, &it.right],
+        Expr::Between(it) => vec![&it.expr, &it.low, &it.high],
+        Expr::IsNull(it) | Expr::IsNotNull(it) => vec![it],
+        _ => return false,
+    };
+    operands.into_iter().all(|it| is_fixed(compared_time(it), schema))
 }
 
 /// Returns whether an expression is an instant, or a call that may read the clock or the zone.
