@@ -1,5 +1,6 @@
 //! A rolling upgrade from each release, under load. Both versions lead a mixed cluster.
 
+use alluvium_types::codec::FORMAT_VERSION;
 use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -159,7 +160,7 @@ async fn check_upgrade(from: &Release) {
         cluster.exercise(from, load, 4).await;
         assert_eq!(cluster.run(0, &["status"]).json()["cluster_format"], from.format);
         cluster.restart(2).await;
-        while cluster.run(0, &["status"]).json()["cluster_format"] != 14 {
+        while cluster.run(0, &["status"]).json()["cluster_format"] != FORMAT_VERSION {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         cluster.run(0, newer).ok();
