@@ -4,7 +4,7 @@ import fcntl
 import os
 import socket
 import tarfile
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import psycopg
@@ -40,8 +40,8 @@ def member(number, *flags):
     return Sample("9db9ac46/cluster.tar.gz", f"node{number}", "--peer", peer, *flags)
 
 
-@pytest.fixture(scope="module")
-def members():
+@contextmanager
+def two_of_three():
     """Two of three members, so the format stays 14. The second one authenticates its clients."""
     with ExitStack() as stack:
         # The samples have fixed ports, so the tests that start them take turns.
@@ -50,6 +50,12 @@ def members():
         fcntl.flock(ports, fcntl.LOCK_EX)
         first, second = (stack.enter_context(it) for it in (member(1), member(2, "--auth")))
         wait_for(lambda: first.attempt("sql", "CREATE SCHEMA IF NOT EXISTS up").returncode, 0)
+        yield first, second
+
+
+@pytest.fixture(scope="module")
+def members():
+    with two_of_three() as (first, second):
         yield first, second
         assert first.cli("status")["cluster_format"] == 14
 

@@ -176,6 +176,10 @@ pub fn apply(view: &dyn View, entry: &EntryRef<'_>) -> Result<Applied, ViewError
     let format = entry.envelope.command.format();
     if codec::BASE_FORMAT < format && catalog::format(view)? < format {
         draft.put_small(Table::Format, Key::empty(), &format);
+        if codec::DEPENDENCY_FORMAT <= format && catalog::recorded_since(view)? == LogIndex::MAX {
+            let index = draft.index;
+            draft.put_small(Table::RecordedSince, Key::empty(), &index);
+        }
     }
     if let Err(rejection) = check_actor(entry.envelope) {
         return Ok(draft.finish(respond(entry, Outcome::Rejected(rejection))));

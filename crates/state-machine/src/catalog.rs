@@ -60,7 +60,7 @@ pub use constraints::{
 };
 pub use current::{current_files, deltas, deltas_beside, files_from, first_delta, tombstone_sizes};
 pub(crate) use definition_history::FormerDefinition;
-pub use definition_history::{DatasetDefinition, RowRule, definition};
+pub use definition_history::{DatasetDefinition, RowRule, definition, may_be_rewrite};
 pub(crate) use definitions::{branch_namespace, namespace};
 pub use definitions::{
     declared_types, defaults, dependents, dialect, enforces_keys, has_namespace, namespaces,
@@ -95,7 +95,7 @@ pub(crate) use namespace_identity::{namespace_id, namespace_id_key};
 pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use results::session_result;
 pub use schema_history::{
-    ComputedColumn, SchemaEntry, SchemaHistory, computed_columns, encode_alike,
+    ComputedColumn, SchemaEntry, SchemaHistory, computed_columns, encode_alike, recorded_since,
 };
 pub use search::{
     active_profile, all_indexes, index_named, index_schema, indexes, profile_options, profiles,

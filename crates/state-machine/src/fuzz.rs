@@ -129,7 +129,7 @@ fn is_value_of(table: Table, value: &[u8]) -> bool {
         Table::Follow => is_record::<crate::record::FollowRecord>(table, value),
         Table::SchemaConnector => is_record::<crate::record::SchemaConnectorRecord>(table, value),
         Table::Connector => is_record::<crate::record::ConnectorRecord>(table, value),
-        Table::ChangeTime => is_record::<LogIndex>(table, value),
+        Table::ChangeTime | Table::RecordedSince => is_record::<LogIndex>(table, value),
         Table::Trash => is_record::<crate::record::TrashRecord>(table, value),
         Table::Clone => is_record::<crate::record::CloneRecord>(table, value),
         Table::Family | Table::EnforceKeys | Table::FormerName | Table::CopyOnWrite => value == b"",

@@ -169,11 +169,13 @@ pub enum Table {
     Dependency = 76,
     /// All [`crate::catalog::ComputedColumn`]s, by dataset; absent without any. Latest only.
     ComputedColumn = 77,
+    /// The index that raised the cluster format to 15 or above: one key. Latest only.
+    RecordedSince = 78,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 77] = [
+    pub const ALL: [Self; 78] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -251,6 +253,7 @@ impl Table {
         Self::FormerDefinition,
         Self::Dependency,
         Self::ComputedColumn,
+        Self::RecordedSince,
     ];
 
     /// Returns the byte that stands for the table in stored keys.

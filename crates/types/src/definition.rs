@@ -187,7 +187,7 @@ pub enum DefinitionFault {
     #[error("the advisory locks of this connection have expired")]
     LocksExpired,
     #[error(
-        "table {0:?} would come under the grants on schema {1:?}, which is not the schema that it was in; revoke them first"
+        "table {0:?} would come under the grants on schema {1:?}, which may not be the schema that it was in; revoke them first"
     )]
     OtherSchema(String, String),
 }

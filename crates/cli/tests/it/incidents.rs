@@ -106,6 +106,16 @@ mod slow {
     }
 
     #[test]
+    fn first_dialect() {
+        pytest(&["test_first_dialect.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn unrecorded_changes() {
+        pytest(&["test_unrecorded_changes.py"]);
+    }
+
+    #[test]
     fn outside_programs() {
         pytest(&["test_folders.py", "test_join.py", "test_outside_writers.py", "-k", "not quick"]);
     }

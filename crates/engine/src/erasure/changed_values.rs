@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alluvium_materialize::row_indexes;
 use alluvium_parquet::row_hashes;
 use alluvium_rows::{Error as RowsError, adapt};
-use alluvium_state_machine::catalog::{SchemaEntry, encode_alike};
+use alluvium_state_machine::catalog::{SchemaEntry, encode_alike, recorded_since};
 use alluvium_types::{Field, LogIndex, Schema};
 use arrow::array::RecordBatch;
 
@@ -17,23 +17,23 @@ use super::stored_rows::Source;
 use crate::error::Error;
 
 /// The rows besides the erased ones by which a conversion is checked. It bounds the memory.
-const SAMPLED_ROWS_MAX: usize = 256 * 1024;
+pub(super) const SAMPLED_ROWS_MAX: usize = 256 * 1024;
 
 /// A stored row.
-struct Row {
+pub(super) struct Row {
     /// The hash of the compared columns.
     rest: u128,
     /// Its key in the requested types, if it has one.
-    key: Option<Vec<u8>>,
+    pub(super) key: Option<Vec<u8>>,
     is_erased: bool,
-    index: u64,
+    pub(super) index: u64,
 }
 
 /// The [`Row::rest`] and [`Row::key`] of some rows.
 type Sample = BTreeSet<(u128, Option<Vec<u8>>)>;
 
 /// Some rows of a table, and the columns by which they are compared.
-struct Side<'a> {
+pub(super) struct Side<'a> {
     table: &'a Covered,
     sources: Vec<(&'a Source, &'a Schema)>,
     /// The lowest and the highest index of those rows.
@@ -43,7 +43,7 @@ struct Side<'a> {
 }
 
 impl<'a> Side<'a> {
-    fn upto(
+    pub(super) fn upto(
         (table, sources): (&'a Covered, Vec<(&'a Source, &'a Schema)>),
         upto: LogIndex,
         compared: &'a Schema,
@@ -54,28 +54,18 @@ impl<'a> Side<'a> {
 
 /// An entry that may have given the request's columns other values in a table.
 pub(super) struct Conversion<'a> {
-    table: &'a Covered,
-    before: &'a SchemaEntry,
-    after: &'a SchemaEntry,
+    pub(super) table: &'a Covered,
+    pub(super) before: &'a SchemaEntry,
+    pub(super) after: &'a SchemaEntry,
     /// Whether the keys have kept their encoding: their types are the same, or wider.
-    is_alike: bool,
+    pub(super) is_alike: bool,
 }
 
 impl<'a> Conversion<'a> {
     pub(super) fn all(table: &'a Covered) -> Vec<Self> {
         let (history, mut changes) = (&table.history, BTreeMap::new());
-        for pair in history.entries.windows(2) {
-            let [Some(old), Some(new)] = [0, 1].map(|it| table.with_requested(&pair[it].schema))
-            else {
-                continue;
-            };
-            let (old, new) = (old.key_fields(), new.key_fields());
-            // A `USING` that keeps the type leaves only an equal version, whichever column it is for.
-            if pair[0].schema == pair[1].schema
-                || old.iter().zip(&new).any(|(old, new)| old.data_type != new.data_type)
-            {
-                *changes.entry(pair[1].since).or_insert(true) &= encode_alike(old, new);
-            }
+        for step in Self::steps(table) {
+            *changes.entry(step.after.since).or_insert(true) &= step.is_alike;
         }
         let conversion = |(at, is_alike): (LogIndex, bool)| {
             let (before, after) = (history.at(LogIndex(at.0.saturating_sub(1)))?, history.at(at)?);
@@ -84,13 +74,27 @@ impl<'a> Conversion<'a> {
         changes.into_iter().filter_map(conversion).collect()
     }
 
+    /// Returns one for each such version, including those that a clone has inherited.
+    pub(super) fn steps(table: &'a Covered) -> impl Iterator<Item = Self> {
+        table.history.entries.windows(2).filter_map(move |pair| {
+            let (before, after) = (&pair[0], &pair[1]);
+            let old = table.with_requested(&before.schema)?;
+            let new = table.with_requested(&after.schema)?;
+            let (old, new) = (old.key_fields(), new.key_fields());
+            // A `USING` that keeps the type leaves only an equal version, whichever column it is for.
+            let is_suspect = before.schema == after.schema
+                || old.iter().zip(&new).any(|(old, new)| old.data_type != new.data_type);
+            is_suspect.then(|| Self { table, before, after, is_alike: encode_alike(old, new) })
+        })
+    }
+
     /// Returns its index, if it has changed the encoding and a source is from that time or later.
     pub(super) fn cast_at(&self, source: &Source) -> Option<LogIndex> {
         (!self.is_alike && self.after.version <= source.version()).then_some(self.after.since)
     }
 
     /// Returns the rows from before it that its table, or a relative, still has.
-    fn earlier_rows(&self, holder: &'a Covered) -> Vec<(&'a Source, &'a Schema)> {
+    pub(super) fn earlier_rows(&self, holder: &'a Covered) -> Vec<(&'a Source, &'a Schema)> {
         let mut rows = holder.rows();
         rows.retain(|(it, own)| {
             it.version() <= self.before.version
@@ -113,14 +117,14 @@ impl<'a> Conversion<'a> {
         Vec::from_iter(is_rewrite.then_some(table))
     }
 
-    fn refusal(&self, holder: &Covered, keyed: &Schema) -> Error {
+    pub(super) fn refusal(&self, holder: &Covered, keyed: &Schema) -> Error {
         let (columns, at) = (listed(keyed), self.after.since);
-        let change = format!("were changed together with their type, at index {at}");
+        let change = format!("changed together with their type, at index {at}");
         match holder.record.dataset == self.table.record.dataset {
-            true => holder.ambiguity(&format!("the values of {columns} {change}")),
+            true => holder.ambiguity(&format!("the values of {columns} were {change}")),
             false => holder.refusal(&format!(
-                "it has rows from before the values of {columns} in table \"{}\" {change}; in one \
-                 of the two, delete the rows, compact the table and expire its history, or purge it",
+                "it has rows from before the values of {columns} in table \"{}\" may have been \
+                 {change}; delete those rows, compact the table and expire its history, or purge it",
                 self.table.record.name
             )),
         }
@@ -168,10 +172,15 @@ impl Eraser {
         let converted = Side { table, sources: converted, from, upto, compared };
         // Rows that resemble no earlier one are new, unless other columns were converted too. A clone
         // also lacks those that were written after it was made.
-        let allows_new = !is_own || (is_alike && after.version.0 == before.version.0 + 1);
+        let is_one_column = is_alike && after.version.0 == before.version.0 + 1;
+        let allows_new = !is_own || is_one_column;
         let unexplained = self.unexplained((&earlier, &converted), request, allows_new).await?;
+        // Unrecorded, another column's `USING` rules out the key's only if there was just one.
+        let is_recent = recorded_since(self.cx.view())? <= upto;
+        let may_be_other = is_one_column || (is_alike && is_recent);
         if unexplained.is_empty()
-            || (is_alike && self.keeps_keys((&earlier, &converted), request, unexplained).await?)
+            || (may_be_other
+                && self.keeps_keys((&earlier, &converted), request, unexplained).await?)
         {
             return Ok(());
         }
@@ -301,7 +310,7 @@ impl Eraser {
         Ok(found)
     }
 
-    async fn read_side(
+    pub(super) async fn read_side(
         &self,
         side: &Side<'_>,
         request: &Request,

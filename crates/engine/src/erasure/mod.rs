@@ -24,6 +24,7 @@ mod rewrite;
 mod scope;
 mod stored_rows;
 mod targets;
+mod unrecorded;
 
 use std::sync::Arc;
 

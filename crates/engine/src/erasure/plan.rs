@@ -70,6 +70,7 @@ impl Eraser {
             Box::pin(self.check_casts(family, &request)).await?;
             let own = Box::pin(self.targets(family, &request)).await?;
             check_computed_keys(family, &own, named.record.dataset)?;
+            Box::pin(self.check_unrecorded(family, &request, named.record.dataset)).await?;
             Box::pin(self.check_filled(family, &request)).await?;
             targets.extend(own);
         }

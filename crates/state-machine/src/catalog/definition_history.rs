@@ -134,7 +134,10 @@ fn first_after(
 }
 
 /// Returns whether no row has outlasted the entry that made a version of the schema.
-fn may_be_rewrite(
+///
+/// # Errors
+/// A local fault; [`ViewError::BelowFloor`] if the table is expired up to that entry.
+pub fn may_be_rewrite(
     view: &dyn View,
     dataset: DatasetKey,
     version: SchemaVersion,

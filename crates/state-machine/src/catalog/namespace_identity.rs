@@ -44,8 +44,13 @@ pub(super) fn namespace_ids(
 /// # Errors
 /// A local fault.
 pub fn is_granted(view: &dyn View, schema: &str) -> Result<bool, ViewError> {
-    for (name, _) in users(view)? {
-        if user_extension(view, &name)?.schemas.contains_key(schema) {
+    may_be_granted_since(view, schema, LogIndex(0))
+}
+
+/// Returns whether a user has a role on a schema, and was last changed at an index or later.
+fn may_be_granted_since(view: &dyn View, schema: &str, at: LogIndex) -> Result<bool, ViewError> {
+    for (name, user) in users(view)? {
+        if at <= user.changed_at && user_extension(view, &name)?.schemas.contains_key(schema) {
             return Ok(true);
         }
     }
@@ -72,8 +77,12 @@ pub fn undrop_fault(
             return Ok(Some(DefinitionFault::SchemaNotFound(schema.to_owned())));
         }
         (Some(then), now) => then == now,
-        // It was dropped before format 15, and its schema may have been dropped with it.
-        (None, now) => now.is_some_and(|id| id.0 < trashed.dropped_at),
+        // It was dropped before format 15, so the schema may be a successor without an identity.
+        // Dropping a schema revokes its roles, so those on a successor are newer than the drop.
+        (None, now) => {
+            now == Some(NamespaceId::default())
+                && !may_be_granted_since(view, schema, trashed.dropped_at)?
+        }
     };
     let entered = if now.is_some() { schema } else { PUBLIC_SCHEMA };
     let fault = DefinitionFault::OtherSchema(table.name.to_string(), entered.to_owned());

@@ -45,6 +45,15 @@ pub fn computed_columns(
     Ok(found.unwrap_or_default())
 }
 
+/// Returns the index from which [`computed_columns`] is complete; the highest one below format 15.
+///
+/// # Errors
+/// A local fault.
+pub fn recorded_since(view: &dyn View) -> Result<LogIndex, ViewError> {
+    let found = record_at(view, Table::RecordedSince, &Key::empty(), LogIndex::MAX)?;
+    Ok(found.unwrap_or(LogIndex::MAX))
+}
+
 /// The schema versions of a table.
 #[derive(Debug, Clone)]
 pub struct SchemaHistory {

@@ -49,7 +49,8 @@ impl Table {
             | Self::Dialect | Self::DeclaredTypes | Self::CopyOnWrite | Self::Follow
             | Self::SchemaConnector | Self::Layout | Self::Sequence | Self::AdvisoryLock
             | Self::InheritedIndex | Self::Tuning | Self::NamespaceId | Self::TrashNamespace
-            | Self::RetiredSequence | Self::Dependency | Self::ComputedColumn => None,
+            | Self::RetiredSequence | Self::Dependency | Self::ComputedColumn
+            | Self::RecordedSince => None,
         }
     }
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use alluvium_state_machine::catalog::{self, DatasetDefinition, TableState};
 use alluvium_state_machine::record::Properties;
-use alluvium_types::{ColumnChange, Constraint, Object, Property, Reshape, Schema, Step};
+use alluvium_types::{
+    ColumnChange, Constraint, FieldId, LogIndex, Object, Property, Reshape, Schema, Step,
+};
 
 use super::columns::field_of;
 use super::diff::Report;
@@ -129,7 +131,9 @@ impl Planner<'_> {
     ) -> Result<(), Error> {
         let mut computed = catalog::computed_columns(self.executor.cx.view(), branch.dataset)?;
         computed.retain(|it| self.start.index < it.at && it.at <= self.at);
-        for column in BTreeSet::from_iter(computed.iter().map(|it| it.column)) {
+        let mut computed = BTreeSet::from_iter(computed.iter().map(|it| it.column));
+        computed.extend(self.unrecorded_keys(branch)?);
+        for column in computed {
             if let Some(field) =
                 field_of(&columns.base, column).and(field_of(&columns.merged, column))
             {
@@ -138,6 +142,33 @@ impl Planner<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the key columns that the branch may have computed with a `USING` below format 15.
+    fn unrecorded_keys(&self, branch: &TableState) -> Result<Vec<FieldId>, Error> {
+        let view = self.executor.cx.view();
+        let (until, mut found) = (catalog::recorded_since(view)?, Vec::new());
+        if until == LogIndex::MAX || until <= self.start.index {
+            return Ok(found);
+        }
+        let Some(record) = catalog::dataset(view, branch.dataset, LogIndex::MAX)? else {
+            return Ok(found);
+        };
+        let history = catalog::SchemaHistory::of(view, &record)?;
+        for pair in history.entries.windows(2) {
+            let [old, new] = [&pair[0].schema, &pair[1].schema];
+            let (at, version) = (pair[1].since, pair[1].version);
+            if at <= self.start.index || until <= at {
+                continue;
+            }
+            if at <= record.floor || catalog::may_be_rewrite(view, branch.dataset, version)? {
+                let type_in = |schema: &Schema, id| Some(field_of(schema, id)?.data_type.clone());
+                let keys = history.present().schema.key_ids().into_iter();
+                found
+                    .extend(keys.filter(|id| old == new || type_in(old, *id) != type_in(new, *id)));
+            }
+        }
+        Ok(found)
     }
 
     fn merge_enforcement(

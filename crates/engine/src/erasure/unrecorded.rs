@@ -1,0 +1,99 @@
+//! Refuses an erasure from relatives on both sides of a conversion below format 15, which records no
+//! `USING`. Comparing their rows proves nothing, since each may have updated them (ADR 0086).
+
+use std::collections::BTreeSet;
+
+use alluvium_state_machine::catalog::recorded_since;
+use alluvium_types::{DatasetKey, LogIndex, Schema};
+
+use super::Eraser;
+use super::changed_values::{Conversion, Row, SAMPLED_ROWS_MAX, Side};
+use super::request::Request;
+use super::scope::Covered;
+use crate::error::Error;
+
+impl Conversion<'_> {
+    /// Returns whether its table was cloned with it, so that its index is that of the clone.
+    fn is_inherited(&self) -> bool {
+        self.after.since == self.table.history.entries[0].since
+    }
+
+    /// Returns whether it may have been made below an index.
+    fn may_precede(&self, index: LogIndex, family: &[Covered]) -> bool {
+        if self.after.since < index || !self.is_inherited() {
+            return self.after.since < index;
+        }
+        let is_source = |it: &Conversion<'_>| {
+            !it.is_inherited()
+                && it.after.since < self.after.since
+                && (it.after.version, &it.after.schema) == (self.after.version, &self.after.schema)
+        };
+        let sources = family.iter().flat_map(Conversion::steps).filter(is_source);
+        let first = sources.map(|it| it.after.since).min();
+        // The source may be purged.
+        first.unwrap_or(LogIndex(self.table.history.root.incarnation.0)) < index
+    }
+}
+
+impl Eraser {
+    /// Checks a family. The request has keys of the table `named`.
+    pub(super) async fn check_unrecorded(
+        &self,
+        family: &[Covered],
+        request: &Request,
+        named: DatasetKey,
+    ) -> Result<(), Error> {
+        let since = recorded_since(self.cx.view())?;
+        let all = family.iter().flat_map(Conversion::steps);
+        for conversion in Vec::from_iter(all.filter(|it| it.may_precede(since, family))) {
+            let Conversion { table, after, .. } = conversion;
+            let has_new_keys = table.record.dataset == named
+                || table.sources.iter().any(|it| after.version <= it.version());
+            let keyed = table.with_requested(&after.schema).filter(|_| has_new_keys);
+            let Some(keyed) = keyed else { continue };
+            for holder in family.iter().filter(|it| it.record.dataset != table.record.dataset) {
+                if !conversion.earlier_rows(holder).is_empty()
+                    && !Box::pin(self.has_kept_rows(&conversion, holder, request)).await?
+                {
+                    return Err(conversion.refusal(holder, &keyed));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a conversion is known to have written no rows, and so had no `USING`.
+    async fn has_kept_rows(
+        &self,
+        conversion: &Conversion<'_>,
+        holder: &Covered,
+        request: &Request,
+    ) -> Result<bool, Error> {
+        let (table, at) = (conversion.table, conversion.after.since);
+        if !conversion.is_alike || table.sources.iter().any(|it| it.may_be_truncated_at(at)) {
+            return Ok(false);
+        }
+        let (mut later, none) = (table.rows(), Schema { fields: vec![], key_columns: vec![] });
+        later.retain(|(it, _)| conversion.after.version <= it.version());
+        // A merge brings the rows of a branch's `USING` without a truncation.
+        let mut has_written = later.iter().any(|(it, _)| it.is_loaded_at(at));
+        let mut older = BTreeSet::new();
+        let mut add = |row: Row| {
+            has_written |= row.index == at.0;
+            if older.len() < SAMPLED_ROWS_MAX {
+                older.insert((row.index, row.key));
+            }
+        };
+        self.read_side(&Side::upto((table, later), at, &none), request, &mut add).await?;
+        if has_written && !conversion.is_inherited() {
+            return Ok(false);
+        }
+        let mut has_outlasted = !conversion.earlier_rows(table).is_empty();
+        if !has_outlasted {
+            let mut find = |row: Row| has_outlasted |= older.contains(&(row.index, row.key));
+            let earlier = Side::upto((holder, conversion.earlier_rows(holder)), at, &none);
+            self.read_side(&earlier, request, &mut find).await?;
+        }
+        Ok(has_outlasted)
+    }
+}

@@ -1,0 +1,109 @@
+"""What entries of format 14 did not record leads to a refusal, and never to a wrong result."""
+
+import pytest
+from support import wait_for
+from test_erasure_scope import Lake, forget_history
+from test_upgrade_window import PASSWORD, member, two_of_three
+
+GRANT = "GRANT SELECT ON ALL TABLES IN SCHEMA {0} TO {0}_clerk"
+CLONED = """CREATE TABLE @ (id INT PRIMARY KEY, note TEXT);
+    INSERT INTO @ VALUES (1, 'ann'), (2, 'bo'), (5, 'cy'); CREATE TABLE @_old CLONE @"""
+UPPER = "UPDATE @ SET note = upper(note)"
+SHIFT = UPPER + "; ALTER TABLE @ ALTER id TYPE {0} USING (id + 1)::{0}"
+WIDEN = "ALTER TABLE @ ALTER id TYPE BIGINT"
+SWAP = "CASE WHEN id < 3 THEN 3 - id ELSE id END"
+EXPIRED = {"same": "INT", "wider": "BIGINT", "other": "TEXT"}
+ON_MAIN = {table: SHIFT.format(new) for table, new in EXPIRED.items()} | {
+    "purged": SHIFT.format("BIGINT"),
+    "alike": f"UPDATE @ SET note = 'x'; {WIDEN} USING {SWAP}",
+    "two": f"""DELETE FROM @_old; ALTER TABLE @ ALTER id TYPE INT USING {SWAP},
+        ALTER note TYPE TEXT USING upper(note)""",
+    "widened": f"{WIDEN}; UPDATE @ SET note = 'BO' WHERE id = 2",
+}
+ON_BRANCH = {
+    "early": SHIFT.format("BIGINT"),
+    "late": SHIFT.format("BIGINT"),
+    "late_same": SHIFT.format("INT"),
+    "late_widened": WIDEN,
+}
+
+
+def change_on_branch(lake, branch, tables):
+    for table in tables:
+        lake.run(CLONED.replace("@", table))
+    lake.run(f"CREATE BRANCH {branch}")
+    for table in tables:
+        for statement in ON_BRANCH[table].replace("@", table).split(";"):
+            lake.server.cli("sql", statement, "--branch", branch)
+
+
+def change_at_format_14(lake):
+    change_on_branch(lake, "early", ["early"])
+    lake.run("MERGE BRANCH early; DROP BRANCH IF EXISTS early")
+    change_on_branch(lake, "late", ["late", "late_same", "late_widened"])
+    for table, change in ON_MAIN.items():
+        lake.run(f"{CLONED}; {change}".replace("@", table))
+    for schema in "kept", "reused":
+        lake.run(f"""
+            CREATE SCHEMA {schema}; CREATE TABLE {schema}.t (id INT);
+            CREATE USER {schema}_clerk WITH PASSWORD '{PASSWORD}'; {GRANT.format(schema)};
+            DROP TABLE {schema}.t""")
+    lake.run(f"DROP SCHEMA reused; CREATE SCHEMA reused; {GRANT.format('reused')}")
+    assert "under the grants" in lake.server.failure("sql", "UNDROP TABLE reused.t")
+
+
+@pytest.fixture(scope="module")
+def lake():
+    with two_of_three() as (node, _):
+        lake = Lake(node)
+        change_at_format_14(lake)
+        assert node.cli("status")["cluster_format"] == 14
+        with member(3):
+            wait_for(lambda: node.cli("status")["cluster_format"] > 14)
+            lake.run("MERGE BRANCH late; DROP BRANCH IF EXISTS late")
+            yield lake
+        lake.db.close()
+
+
+@pytest.mark.parametrize("table", EXPIRED)
+def test_a_clone_from_before_a_rewrite_is_an_obstacle(lake, table):
+    forget_history(lake, table)
+    for named in table, f"{table}_old":
+        assert f"{table}_old" in lake.server.failure("erase", named, "--key", "2")
+    assert len(lake.rows(f"{table}_old")) == 3
+    lake.run(f"DELETE FROM {table}_old")
+    forget_history(lake, f"{table}_old")
+    lake.erase(table, "2")
+    assert [note for _, note in lake.rows(table)] == ["BO", "CY"]
+
+
+@pytest.mark.parametrize("table", ["alike", "early", "late", "late_same"])
+def test_it_is_one_with_the_whole_history_and_after_a_merge(lake, table):
+    for _ in range(2):
+        assert "changed together" in lake.server.failure("erase", table, "--key", "2")
+        forget_history(lake, table)
+
+
+def test_it_is_one_for_a_later_clone_of_a_purged_table(lake):
+    lake.run("CREATE TABLE purged_new CLONE purged; DROP TABLE purged PURGE")
+    assert "purged_old" in lake.server.failure("erase", "purged_new", "--key", "2")
+
+
+def test_the_conversion_of_another_column_hides_none_of_the_key(lake):
+    forget_history(lake, "two_old")
+    assert "were changed together" in lake.server.failure("erase", "two", "--key", "2")
+
+
+def test_a_widened_key_is_no_obstacle(lake):
+    forget_history(lake, "widened")
+    lake.run("CREATE TABLE widened_new CLONE widened")
+    for table in "widened", "late_widened":
+        lake.erase(table, "2")
+        assert lake.rows(table) == lake.rows(f"{table}_old") == [(1, "ann"), (5, "cy")]
+
+
+def test_only_grants_from_before_the_drop_cover_an_undropped_table(lake):
+    lake.run("UNDROP TABLE kept.t")
+    assert "under the grants" in lake.server.failure("sql", "UNDROP TABLE reused.t")
+    lake.run("REVOKE SELECT ON ALL TABLES IN SCHEMA reused FROM reused_clerk")
+    lake.run("UNDROP TABLE reused.t")
