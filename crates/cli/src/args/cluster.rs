@@ -145,6 +145,9 @@ pub(crate) struct Dev {
     /// Number of nodes, 1 to 9
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=9))]
     pub(crate) nodes: u64,
+    /// Set the SQL dialect of the cluster, as `serve --dialect` does
+    #[arg(long, value_name = "DIALECT", value_parser = super::dialect::dialects())]
+    pub(crate) dialect: Option<alluvium_types::Dialect>,
 }
 
 #[derive(Debug, Args)]

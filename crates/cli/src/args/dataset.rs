@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::Reading;
+use super::{FirstDialect, Reading};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Dataset {
@@ -100,7 +100,7 @@ pub(crate) struct Register {
     /// Define a column, such as id:int64:not-null, or override an inferred one; repeatable
     #[arg(long, value_name = "NAME:TYPE[:not-null]")]
     pub(crate) column: Vec<String>,
-    /// Comma-separated key columns, in key order; a key does not enforce uniqueness
+    /// Comma-separated key columns, in key order; unique only in the postgresql dialect
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     pub(crate) key: Vec<String>,
     /// Bucket for the table's data files; `local` is each node's own disk
@@ -109,6 +109,8 @@ pub(crate) struct Register {
     /// Also keep the table as a Lance table
     #[arg(long)]
     pub(crate) lance: bool,
+    #[command(flatten)]
+    pub(crate) first: FirstDialect,
     #[command(flatten)]
     pub(crate) condition: Condition,
     #[command(flatten)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 
-use super::{Condition, LoadMode};
+use super::{Condition, FirstDialect, LoadMode};
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("selection").required(true).args(["table", "query", "schema", "all_tables"]))]
@@ -50,6 +50,8 @@ pub(crate) struct Import {
     /// Only print the columns and what they would lose
     #[arg(long)]
     pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) first: FirstDialect,
     #[command(flatten)]
     pub(crate) condition: Condition,
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use alluvium_ingest::{DateOrder, DecimalMark, Encoding, Format, Options, Separator};
 use clap::{Args, ValueEnum};
 
-use super::Condition;
+use super::{Condition, FirstDialect};
 
 #[derive(Debug, Args)]
 pub(crate) struct LoadFiles {
@@ -14,7 +14,7 @@ pub(crate) struct LoadFiles {
     /// Files, folders or quoted glob patterns, also on `s3://`; `https://` URLs; `-` reads standard input
     #[arg(required = true, value_name = "PATH")]
     pub(crate) paths: Vec<PathBuf>,
-    /// Comma-separated key columns of a new table; a key does not enforce uniqueness
+    /// Comma-separated key columns of a new table; unique only in the postgresql dialect
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     pub(crate) key: Vec<String>,
     /// Override the inferred type of a column of a new table, such as zip:text; repeatable
@@ -26,6 +26,8 @@ pub(crate) struct LoadFiles {
     /// Record bad rows in this table, which is created if needed, and load the others
     #[arg(long, value_name = "TABLE")]
     pub(crate) rejects: Option<String>,
+    #[command(flatten)]
+    pub(crate) first: FirstDialect,
     #[command(flatten)]
     pub(crate) condition: Condition,
     #[command(flatten)]

@@ -26,8 +26,8 @@ pub(crate) struct Serve {
     pub(crate) database: Option<String>,
     /// Set the SQL dialect of the whole cluster at startup, as `ALTER SYSTEM SET dialect` does.
     /// Without this flag, the cluster keeps its dialect
-    #[arg(long, value_name = "DIALECT", value_parser = ["postgresql", "alluvium"])]
-    pub(crate) dialect: Option<String>,
+    #[arg(long, value_name = "DIALECT", value_parser = super::dialect::dialects())]
+    pub(crate) dialect: Option<alluvium_types::Dialect>,
     /// Serve local programs, as for the Python package: require authentication, accept the token
     /// in run/server.json, and stop when no process locks run/clients in the data directory
     #[arg(long, verbatim_doc_comment)]

@@ -41,7 +41,7 @@ pub(super) async fn run(arguments: &Dev, settings: &Settings) -> Result<(), Fail
     let mut servers: Vec<Server> = Vec::new();
     let mut members: Vec<String> = Vec::new();
     for number in 1..=arguments.nodes {
-        match start(&directory.join(format!("node-{number}")), &members, settings) {
+        match start(&directory.join(format!("node-{number}")), &members, (arguments, settings)) {
             Ok(server) => {
                 members.extend(server.announced["peer"].as_str().map(str::to_owned));
                 servers.push(server);
@@ -112,7 +112,11 @@ async fn all_vote(servers: &[Server], settings: &Settings) -> Result<(), Failure
     })
 }
 
-fn start(directory: &Path, members: &[String], settings: &Settings) -> Result<Server, Failure> {
+fn start(
+    directory: &Path,
+    members: &[String],
+    (arguments, settings): (&Dev, &Settings),
+) -> Result<Server, Failure> {
     let program =
         std::env::current_exe().map_err(|error| io("locate the alluvium binary", &error))?;
     // A port of before is kept, so that the members find each other again.
@@ -122,6 +126,7 @@ fn start(directory: &Path, members: &[String], settings: &Settings) -> Result<Se
     command.arg("serve").arg("--data-dir").arg(directory);
     command.args(["--listen", "127.0.0.1:0", "--peer", peer.trim()]);
     command.args(["--postgres", "127.0.0.1:0"]);
+    command.args(arguments.dialect.iter().flat_map(|it| ["--dialect", it.name()]));
     for member in members {
         command.args(["--join", member]);
     }

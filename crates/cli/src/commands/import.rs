@@ -11,11 +11,12 @@ use alluvium_server::limits::DEADLINE_MAX;
 use serde_json::json;
 
 use super::connector::{TableState, await_tables, texts};
+use super::dialect::{Run, open_or_create};
 use super::load::note_personal_data;
 use super::rows::quoted;
 use super::{caller, close};
 use crate::args::Import;
-use crate::backend::{Backend, Missing};
+use crate::backend::Backend;
 use crate::config::{Place, Settings};
 use crate::failure::Failure;
 use crate::output::{print_record, print_records};
@@ -30,7 +31,8 @@ pub(super) async fn run(arguments: &Import, settings: &Settings) -> Result<(), F
     let is_remote = matches!(settings.place, Place::Server(_));
     let statement_timeout = settings.statement_timeout.or(is_remote.then_some(DEADLINE_MAX));
     let settings = &Settings { statement_timeout, ..settings.clone() };
-    let backend = Backend::open(settings, Missing::Create).await?;
+    let run = if arguments.dry_run { Run::Dry } else { Run::Real };
+    let backend = open_or_create(settings, arguments.first, run).await?;
     let done = Box::pin(import(request, &backend, settings)).await;
     close(backend, done).await
 }

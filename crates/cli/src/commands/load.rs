@@ -8,10 +8,11 @@ use alluvium_server::convert::field_to;
 use alluvium_types::{ErrorKind, Field, Rejection, Schema};
 use serde_json::json;
 
+use super::dialect::{Run, open_or_create};
 use super::rows::{self, Write, schema_of};
 use super::{close, dataset};
 use crate::args::{Condition, LoadFiles, LoadMode};
-use crate::backend::{Backend, Missing, ReadPoint};
+use crate::backend::{Backend, ReadPoint};
 use crate::config::{Place, Settings};
 use crate::failure::{FILE, Failure, UNIMPLEMENTED};
 use crate::output::print_record;
@@ -56,7 +57,7 @@ pub(super) async fn run(arguments: &LoadFiles, settings: &Settings) -> Result<()
     }
     let settings =
         &rows::with_time_to_load(inputs.files.iter().map(files::size_of).sum(), settings);
-    let backend = Backend::open(settings, Missing::Create).await?;
+    let backend = open_or_create(settings, arguments.first, Run::Real).await?;
     let load = Load {
         arguments,
         inputs,

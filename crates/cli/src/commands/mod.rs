@@ -10,6 +10,7 @@ mod connector;
 mod dataset;
 mod demo;
 mod dev;
+mod dialect;
 mod embedding;
 mod erase;
 mod export;
@@ -36,7 +37,7 @@ use std::path::PathBuf;
 use alluvium_engine::Caller;
 use alluvium_types::LogIndex;
 
-use crate::args::{Command, Condition};
+use crate::args::{Command, Condition, Dataset};
 use crate::backend::{Backend, Missing};
 use crate::config::{Place, Settings};
 use crate::failure::Failure;
@@ -61,19 +62,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
         Command::Top => Box::pin(top::run(settings)).await,
         Command::Version => observe::version(settings.output),
         Command::Verify => observe::verify(settings).await,
-        Command::Dataset(command) => {
-            let missing = match command {
-                crate::args::Dataset::Register(_) => Missing::Create,
-                crate::args::Dataset::List(_)
-                | crate::args::Dataset::Show(_)
-                | crate::args::Dataset::Evolve(_)
-                | crate::args::Dataset::Lance(_)
-                | crate::args::Dataset::Drop(_) => Missing::Refuse,
-            };
-            let backend = Backend::open(settings, missing).await?;
-            let done = dataset::run(&command, &backend, settings).await;
-            close(backend, done).await
-        }
+        Command::Dataset(command) => Box::pin(run_dataset(&command, settings)).await,
         Command::Append(ref load) | Command::Upsert(ref load) => {
             let bytes = match load.embed {
                 // The size of the rows with their vectors is not known yet.
@@ -112,6 +101,21 @@ fn with_default_directory(command: &Command, settings: &Settings) -> Settings {
             (Place::Directory(directory.clone()), Some(directory));
     }
     settings
+}
+
+async fn run_dataset(command: &Dataset, settings: &Settings) -> Result<(), Failure> {
+    let backend = match command {
+        Dataset::Register(register) => {
+            dialect::open_or_create(settings, register.first, dialect::Run::Real).await?
+        }
+        Dataset::List(_)
+        | Dataset::Show(_)
+        | Dataset::Evolve(_)
+        | Dataset::Lance(_)
+        | Dataset::Drop(_) => Backend::open(settings, Missing::Refuse).await?,
+    };
+    let done = dataset::run(command, &backend, settings).await;
+    close(backend, done).await
 }
 
 async fn open_and_run(command: Command, settings: &Settings) -> Result<(), Failure> {

@@ -46,7 +46,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
     let mut signals = Signals::catch(arguments.embedded.then_some(directory))?;
     let announcer = Announcer::new(directory, arguments.embedded);
     let mut is_first = true;
-    let mut dialect = arguments.dialect.as_deref().and_then(Dialect::named);
+    let mut dialect = arguments.dialect;
     loop {
         // The port is taken before the directory: a taken port is the cheaper failure.
         let (insecure, auth) = (arguments.insecure, arguments.auth || arguments.embedded);

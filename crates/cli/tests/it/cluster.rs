@@ -241,3 +241,12 @@ fn certificates_are_made_for_a_cluster_and_servers_take_them() {
     let nonsense = run(&["certs", "certs", "--cluster", "mine"]).error(2);
     assert!(nonsense["message"].as_str().is_some_and(|text| text.contains("\"mine\"")));
 }
+
+#[test]
+fn dev_passes_the_dialect_to_its_servers() {
+    let cluster = Dev::start_with(|command| {
+        command.args(["--dialect", "postgresql"]);
+    });
+    let shown = cluster.run_on(2, &["sql", "SHOW dialect"]).json();
+    assert_eq!(shown["rows"][0]["value"], "postgresql");
+}
