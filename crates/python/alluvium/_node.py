@@ -41,7 +41,11 @@ def find_binary() -> str:
     path = os.pathsep.join(map(str, [*folders, *os.get_exec_path()]))
     if found := shutil.which("alluvium", path=path):
         return found
-    raise OperationalError("the alluvium binary is not installed; set ALLUVIUM_BIN to its path")
+    raise OperationalError(
+        "the alluvium binary is not installed. Install a release's wheel, which includes it. Or "
+        "run `cargo xtask demo` in a checkout, and add ~/.cache/alluvium/target/debug to PATH. "
+        "ALLUVIUM_BIN can also name the binary"
+    )
 
 
 def flags_of(options: Options) -> Iterator[str]:

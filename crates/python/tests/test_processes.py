@@ -90,3 +90,10 @@ def test_a_failed_start_has_the_reason(tmp_path):
         assert lake.sql("SHOW dialect").to_list()[0]["value"] == "postgresql"
     with pytest.raises(alluvium.ProgrammingError, match="closed"):
         lake.sql("SELECT 1")
+
+
+def test_a_missing_binary_is_explained(tmp_path, monkeypatch):
+    monkeypatch.delenv("ALLUVIUM_BIN", raising=False)
+    monkeypatch.setattr("shutil.which", lambda *_, **__: None)
+    with pytest.raises(alluvium.OperationalError, match="cargo xtask demo"):
+        alluvium.connect(tmp_path / "lake")

@@ -52,8 +52,12 @@ pub(crate) fn test_cargo(args: &[&str], extent: Extent) -> Result<Command> {
 /// Returns a Cargo command that builds `packages` in release, without the flags of
 /// `.cargo/config.toml`, which only dev builds and the simulators need.
 pub(crate) fn release_cargo(packages: &[&str]) -> Result<Command> {
+    optimized_cargo("release", packages)
+}
+
+fn optimized_cargo(profile: &str, packages: &[&str]) -> Result<Command> {
     checkouts::enter()?;
-    let mut command = child::cargo(&["build", "--release"])?;
+    let mut command = child::cargo(&["build", "--profile", profile])?;
     command.args(packages.iter().flat_map(|package| ["--package", package]));
     command.env("CARGO_ENCODED_RUSTFLAGS", "");
     Ok(command)
@@ -74,6 +78,12 @@ pub(crate) fn dev_with_tests(extent: Extent) -> Result<()> {
 pub(crate) fn release() -> Result<PathBuf> {
     child::run(release_cargo(&[CLI])?.arg("--locked"))?;
     Ok(child::target_dir()?.join("release/alluvium"))
+}
+
+/// Builds the smallest binary, for the packages, and returns its path.
+pub(crate) fn distribution() -> Result<PathBuf> {
+    child::run(optimized_cargo("distribution", &[CLI])?.arg("--locked"))?;
+    Ok(child::target_dir()?.join("distribution/alluvium"))
 }
 
 pub(crate) fn has_clippy() -> bool {

@@ -36,7 +36,7 @@ fn switch(target: &Path, checkout: &str) -> std::io::Result<()> {
     if fs::read_to_string(target.join(LAST)).is_ok_and(|last| last == checkout) {
         return Ok(());
     }
-    for profile in ["debug", "release"] {
+    for profile in ["debug", "release", "distribution"] {
         let fingerprints = target.join(profile).join(".fingerprint");
         fs::create_dir_all(&fingerprints)?;
         for entry in fs::read_dir(&fingerprints)? {

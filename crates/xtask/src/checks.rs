@@ -67,6 +67,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
         steps.run("cargo-deny", || deny::run(&[]));
         steps.run("packages", dist::check);
         steps.run("deployment files", || deployment_files(&python));
+        steps.run("release workflow", dist::check_workflow);
         steps.run("benchmark peers", bench_peers);
     }
     steps.conclude("test")

@@ -5,12 +5,22 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::{binary, checkouts, child, setup, ui, wheel};
+use crate::{binary, checkouts, child, conda, glibc, setup, ui, wheel};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DOCUMENTS: [&str; 2] = ["README.md", "LICENSE"];
+const WORKFLOW: &str = ".github/workflows/release.yml";
+const ACTIONLINT: conda::Program = conda::Program {
+    name: "actionlint",
+    binary: "actionlint",
+    version: "1.7.12",
+    build: "*",
+    companions: &[],
+    reason: "it checks the release workflow",
+    variable: "ALLUVIUM_TEST_ACTIONLINT",
+};
 
 struct Packages {
     tarball: PathBuf,
@@ -18,13 +28,21 @@ struct Packages {
     wheel: PathBuf,
 }
 
-/// Builds the release binary and packages it.
+/// Packages the smallest binary, or one that was built on a system with an older glibc.
 pub(crate) fn run(args: &[String]) -> Result<()> {
-    ensure!(args.is_empty(), "usage: cargo xtask dist");
+    let (given, glibc) = match args {
+        [] => (None, None),
+        [first, binary, second, glibc] if first == "--binary" && second == "--glibc" => {
+            let binary = fs::canonicalize(binary).with_context(|| format!("find {binary}"))?;
+            glibc::check(&binary, glibc)?;
+            (Some(binary), Some(glibc.as_str()))
+        }
+        _ => bail!("usage: cargo xtask dist [--binary FILE --glibc VERSION]"),
+    };
     setup::dist_tools()?;
-    let binary = binary::release()?;
+    let binary = given.map_or_else(binary::distribution, Ok)?;
     check_commit(&binary)?;
-    let packages = package(&binary, &child::target_dir()?.join("dist"))?;
+    let packages = package(&binary, glibc, &child::target_dir()?.join("dist"))?;
     for path in [&packages.tarball, &packages.deb, &packages.wheel] {
         ui::say(&format!("{} ({} MB)", path.display(), path.metadata()?.len() / 1_000_000));
     }
@@ -53,7 +71,7 @@ fn check_commit(binary: &Path) -> Result<()> {
 pub(crate) fn check() -> Result<()> {
     setup::dist_tools()?;
     let out = child::target_dir()?.join("dist-check");
-    let packages = package(&binary::dev("alluvium")?, &out)?;
+    let packages = package(&binary::dev("alluvium")?, None, &out)?;
     child::run(Command::new("tar").arg("-xf").arg(&packages.tarball).arg("-C").arg(&out))?;
     child::run(Command::new("dpkg-deb").arg("--extract").arg(&packages.deb).arg(out.join("root")))?;
     for installed in [out.join(tarball_name()).join("alluvium"), out.join("root/usr/bin/alluvium")]
@@ -66,8 +84,14 @@ pub(crate) fn check() -> Result<()> {
     fs::remove_dir_all(&out).with_context(|| format!("remove {}", out.display()))
 }
 
-/// Replaces the directory `out` with one that has the packages of `binary`.
-fn package(binary: &Path, out: &Path) -> Result<Packages> {
+/// Lints the workflow that builds a release's packages.
+pub(crate) fn check_workflow() -> Result<()> {
+    child::run(Command::new(ACTIONLINT.install()?).arg(WORKFLOW).current_dir(child::root()?))
+}
+
+/// Replaces the directory `out` with one that has the packages of `binary`, which needs `glibc`,
+/// or else that of this system.
+fn package(binary: &Path, glibc: Option<&str>, out: &Path) -> Result<Packages> {
     if out.exists() {
         fs::remove_dir_all(out).with_context(|| format!("remove {}", out.display()))?;
     }
@@ -84,7 +108,7 @@ fn package(binary: &Path, out: &Path) -> Result<Packages> {
     tar.args(["--owner=0", "--group=0", "--sort=name", "-czf"]).arg(&tarball);
     child::run(tar.arg("-C").arg(&work).arg(tarball_name()))?;
     let deb = deb(&contents, &work, out)?;
-    let wheel = wheel::build(&stripped, &work, out)?;
+    let wheel = wheel::build(&stripped, glibc, &work, out)?;
     fs::remove_dir_all(&work).with_context(|| format!("remove {}", work.display()))?;
     Ok(Packages { tarball, deb, wheel })
 }

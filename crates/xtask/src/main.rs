@@ -13,6 +13,7 @@ mod conda;
 mod console;
 mod deny;
 mod dist;
+mod glibc;
 mod jepsen;
 mod lexer;
 mod lints;
@@ -43,7 +44,8 @@ usage: cargo xtask <command>
   tidy                        check the repository's own rules
   deny [args]                 run cargo-deny (default: bans, licenses, sources)
   fix                         format the code and refresh the hashes in docs/internals/formats
-  dist                        build a tarball, a .deb and a wheel of the release binary
+  dist [--binary F --glibc V] build a tarball, a .deb and a wheel of the smallest binary, or of one
+                              that was built on an older glibc
   bench [-- args]             run the single-node benchmarks
   bench-cluster [-- args]     run the three-node benchmarks against etcd
   load [--minutes N]          write, snapshot and purge on three nodes (default: 5 minutes)

@@ -19,14 +19,21 @@ fn environment(directory: &Path) -> Result<PathBuf> {
     Ok(directory.join("bin/python"))
 }
 
-/// Builds the wheel into `out`, which has no other.
-pub(crate) fn build(binary: &Path, work: &Path, out: &Path) -> Result<PathBuf> {
-    let mut pip = Command::new(environment(&work.join("venv"))?);
-    pip.args(PIP).args(["wheel", "--no-deps", "--wheel-dir"]).arg(out);
-    pip.env("ALLUVIUM_WHEEL_BINARY", binary).env("PYTHONDONTWRITEBYTECODE", "1");
-    child::run(pip.arg(child::root()?.join(PACKAGE)))?;
+/// Builds the source distribution, and from it the wheel, into `out`, which has no other.
+pub(crate) fn build(
+    binary: &Path,
+    glibc: Option<&str>,
+    work: &Path,
+    out: &Path,
+) -> Result<PathBuf> {
+    let python = environment(&work.join("venv"))?;
+    child::run(Command::new(&python).args(PIP).args(["install", "build"]))?;
+    let mut build = Command::new(python);
+    build.args(["-m", "build", "--outdir"]).arg(out).env("PYTHONDONTWRITEBYTECODE", "1");
+    build.env("ALLUVIUM_WHEEL_BINARY", binary).env("ALLUVIUM_WHEEL_GLIBC", glibc.unwrap_or(""));
+    child::run(build.arg(child::root()?.join(PACKAGE)))?;
     let mut files = fs::read_dir(out)?.filter_map(Result::ok).map(|entry| entry.path());
-    files.find(|it| it.extension().is_some_and(|it| it == "whl")).context("pip built no wheel")
+    files.find(|it| it.extension().is_some_and(|it| it == "whl")).context("no wheel was built")
 }
 
 /// Installs the wheel in a new environment, where it runs the README's example and joins a cluster.

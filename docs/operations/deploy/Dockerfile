@@ -1,5 +1,6 @@
 # From the root of the repository:
 #   docker build --file docs/operations/deploy/Dockerfile --tag alluvium .
+# With `--build-context binary=DIR`, the image gets DIR/alluvium, and nothing is compiled.
 
 FROM rust:1.95-bookworm AS build
 RUN apt-get update \
@@ -7,8 +8,11 @@ RUN apt-get update \
 WORKDIR /source
 COPY . .
 # The flags in .cargo/config.toml are only for dev builds and the simulators.
-RUN CARGO_ENCODED_RUSTFLAGS= cargo build --release --locked --package alluvium-cli \
-    && strip target/release/alluvium
+RUN CARGO_ENCODED_RUSTFLAGS= cargo build --profile distribution --locked --package alluvium-cli \
+    && strip target/distribution/alluvium
+
+FROM scratch AS binary
+COPY --from=build /source/target/distribution/alluvium /alluvium
 
 FROM debian:bookworm-slim
 RUN apt-get update \
@@ -16,7 +20,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --uid 10001 --no-create-home alluvium \
     && install --directory --owner alluvium --mode 700 /var/lib/alluvium
-COPY --from=build /source/target/release/alluvium /usr/bin/alluvium
+COPY --from=binary /alluvium /usr/bin/alluvium
 USER 10001
 VOLUME /var/lib/alluvium
 # Clients and peers.
