@@ -1,4 +1,4 @@
-"""What a merge does to main, as docs/guides/clones-and-branches.md specifies it."""
+"""What a merge does to main, as docs/reference/branches.md specifies it."""
 
 from collections import Counter
 from collections.abc import Iterable
