@@ -21,7 +21,7 @@ ln -s "$REPOSITORY/tests" tests
 
 /// The server for pages that do not start their own.
 const SERVER: &str = "
-alluvium serve --data-dir lake --postgres 127.0.0.1:5432 &
+alluvium serve --data-dir lake --dialect postgresql --postgres 127.0.0.1:5432 &
 until curl http://127.0.0.1:7171/readyz; do sleep 0.2; done
 export ALLUVIUM_CONNECT=http://127.0.0.1:7171
 ";
@@ -100,7 +100,7 @@ fn the_readme_tour_runs() {
     let output = run("", &["README.md"]);
     assert!(2 <= output.matches("200000").count(), "appended, and visible at that index: {output}");
     let first_index = output.split_whitespace().skip_while(|word| *word != "index").nth(1);
-    assert_eq!(first_index, Some("6"), "the log index that the README names: {output}");
+    assert_eq!(first_index, Some("8"), "the log index that the README names: {output}");
     assert!(output.contains("(1 row)"), "psql prints a result: {output}");
     assert!(output.contains("\"rows\":[{"), "curl prints a result: {output}");
 }
@@ -122,9 +122,14 @@ fn the_clients_guide_runs() {
 
 #[test]
 fn the_guides_that_need_a_server_run() {
-    // The export guide uses a table of the SQL guide.
+    // Later guides use tables of the first, and the last one changes the dialect.
     let pages = [
         "docs/guides/sql.md",
+        "docs/guides/transactions.md",
+        "docs/guides/constraints.md",
+        "docs/guides/functions.md",
+        "docs/guides/table-design.md",
+        "docs/guides/clustering.md",
         "docs/guides/views.md",
         "docs/guides/time-travel.md",
         "docs/guides/clones-and-branches.md",
