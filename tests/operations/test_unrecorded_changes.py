@@ -19,9 +19,16 @@ ON_MAIN = {table: SHIFT.format(new) for table, new in EXPIRED.items()} | {
     "two": f"""DELETE FROM @_old; ALTER TABLE @ ALTER id TYPE INT USING {SWAP},
         ALTER note TYPE TEXT USING upper(note)""",
     "widened": f"{WIDEN}; UPDATE @ SET note = 'BO' WHERE id = 2",
+    "rekeyed": f"""DROP TABLE @_old PURGE; {SHIFT.format("INT")}; ALTER TABLE @ ADD mail TEXT;
+        UPDATE @ SET mail = note; ALTER TABLE @ DROP CONSTRAINT @_pkey;
+        ALTER TABLE @ ADD PRIMARY KEY (mail)""",
 }
 ON_BRANCH = {
     "early": SHIFT.format("BIGINT"),
+    "early_same": SHIFT.format("INT"),
+    "early_swapped": f"ALTER TABLE @ ADD n INT; ALTER TABLE @ ALTER id TYPE INT USING {SWAP}",
+    "early_updated": f"{UPPER}; ALTER TABLE @ ADD n INT",
+    "early_filled": "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; UPDATE @ SET n = id",
     "late": SHIFT.format("BIGINT"),
     "late_same": SHIFT.format("INT"),
     "late_widened": WIDEN,
@@ -38,7 +45,7 @@ def change_on_branch(lake, branch, tables):
 
 
 def change_at_format_14(lake):
-    change_on_branch(lake, "early", ["early"])
+    change_on_branch(lake, "early", [it for it in ON_BRANCH if it.startswith("early")])
     lake.run("MERGE BRANCH early; DROP BRANCH IF EXISTS early")
     change_on_branch(lake, "late", ["late", "late_same", "late_widened"])
     for table, change in ON_MAIN.items():
@@ -82,6 +89,34 @@ def test_it_is_one_with_the_whole_history_and_after_a_merge(lake, table):
     for _ in range(2):
         assert "changed together" in lake.server.failure("erase", table, "--key", "2")
         forget_history(lake, table)
+
+
+@pytest.mark.parametrize("table", ["early_same", "early_swapped"])
+def test_so_is_a_conversion_that_a_merge_stored_as_an_update(lake, table):
+    for _ in range(2):
+        for named, key in (table, "2"), (f"{table}_old", "1"):
+            assert "by a merge" in lake.server.failure("erase", named, "--key", key)
+        forget_history(lake, table)
+    lake.run(f"DELETE FROM {table}_old")
+    forget_history(lake, f"{table}_old")
+    lake.erase(table, "2")
+    assert [row[1].lower() for row in lake.rows(table)] == ["bo", "cy"]
+
+
+@pytest.mark.parametrize("table", ["early_updated", "early_filled"])
+def test_other_merged_changes_are_no_obstacle(lake, table):
+    lake.run(f"UPDATE {table} SET note = 'later' WHERE id = 2")
+    lake.erase(table, "2")
+    forget_history(lake, table)
+    lake.erase(table, "1")
+    assert [row[0] for row in lake.rows(table) + lake.rows(f"{table}_old")] == [5, 5]
+
+
+def test_a_former_key_is_checked_too(lake):
+    assert "values of (id)" in lake.server.failure("erase", "rekeyed", "--key", "ANN")
+    forget_history(lake, "rekeyed")
+    lake.erase("rekeyed", "ANN")
+    assert [row[1] for row in lake.rows("rekeyed")] == ["BO", "CY"]
 
 
 def test_it_is_one_for_a_later_clone_of_a_purged_table(lake):

@@ -32,6 +32,7 @@ mod erasure;
 mod erasure_keys;
 mod erasure_scope;
 mod file_list;
+mod former_branches;
 mod history;
 mod identity;
 mod lineage;
@@ -76,6 +77,7 @@ pub use erasure::{
 pub use erasure_keys::{ErasedKeys, RowSelector, locate};
 pub use erasure_scope::{ErasureScope, erasure_roots, namesakes};
 pub use file_list::{FileList, file_list};
+pub use former_branches::{FormerBranchTable, former_branch_tables};
 pub use history::{change_times, holding_tag, index_at_time, tag, tags};
 pub(crate) use identity::bearers_at;
 pub use identity::{

@@ -12,7 +12,7 @@ use arrow::array::RecordBatch;
 
 use super::Eraser;
 use super::request::Request;
-use super::scope::{Covered, listed};
+use super::scope::{Covered, UsedKey, listed};
 use super::stored_rows::Source;
 use crate::error::Error;
 
@@ -22,10 +22,10 @@ pub(super) const SAMPLED_ROWS_MAX: usize = 256 * 1024;
 /// A stored row.
 pub(super) struct Row {
     /// The hash of the compared columns.
-    rest: u128,
+    pub(super) rest: u128,
     /// Its key in the requested types, if it has one.
     pub(super) key: Option<Vec<u8>>,
-    is_erased: bool,
+    pub(super) is_erased: bool,
     pub(super) index: u64,
 }
 
@@ -36,8 +36,7 @@ type Sample = BTreeSet<(u128, Option<Vec<u8>>)>;
 pub(super) struct Side<'a> {
     table: &'a Covered,
     sources: Vec<(&'a Source, &'a Schema)>,
-    /// The lowest and the highest index of those rows.
-    from: LogIndex,
+    /// The highest index of those rows.
     upto: LogIndex,
     compared: &'a Schema,
 }
@@ -48,7 +47,7 @@ impl<'a> Side<'a> {
         upto: LogIndex,
         compared: &'a Schema,
     ) -> Self {
-        Self { table, sources, from: LogIndex(0), upto, compared }
+        Self { table, sources, upto, compared }
     }
 }
 
@@ -64,7 +63,7 @@ pub(super) struct Conversion<'a> {
 impl<'a> Conversion<'a> {
     pub(super) fn all(table: &'a Covered) -> Vec<Self> {
         let (history, mut changes) = (&table.history, BTreeMap::new());
-        for step in Self::steps(table) {
+        for step in Self::steps(table, UsedKey::REQUESTED) {
             *changes.entry(step.after.since).or_insert(true) &= step.is_alike;
         }
         let conversion = |(at, is_alike): (LogIndex, bool)| {
@@ -74,12 +73,12 @@ impl<'a> Conversion<'a> {
         changes.into_iter().filter_map(conversion).collect()
     }
 
-    /// Returns one for each such version, including those that a clone has inherited.
-    pub(super) fn steps(table: &'a Covered) -> impl Iterator<Item = Self> {
+    /// Returns one for each version that may have done so to a key, including those that a clone
+    /// has inherited.
+    pub(super) fn steps(table: &'a Covered, key: UsedKey<'_>) -> impl Iterator<Item = Self> {
         table.history.entries.windows(2).filter_map(move |pair| {
             let (before, after) = (&pair[0], &pair[1]);
-            let old = table.with_requested(&before.schema)?;
-            let new = table.with_requested(&after.schema)?;
+            let (old, new) = (key.keyed(table, &before.schema)?, key.keyed(table, &after.schema)?);
             let (old, new) = (old.key_fields(), new.key_fields());
             // A `USING` that keeps the type leaves only an equal version, whichever column it is for.
             let is_suspect = before.schema == after.schema
@@ -104,17 +103,10 @@ impl<'a> Conversion<'a> {
         rows
     }
 
-    /// Returns the tables whose earlier rows are compared with the converted ones.
-    fn holders(&self, tables: &'a [Covered]) -> Vec<&'a Covered> {
-        let (table, at) = (self.table, self.after.since);
-        if self.earlier_rows(table).is_empty() {
-            // Its history has expired, but a clone may have them.
-            return tables.iter().filter(|it| it.history.root == table.history.root).collect();
-        }
-        // A widening without `USING` rewrites no rows.
-        let is_rewrite =
-            !self.is_alike || table.sources.iter().any(|it| it.may_be_truncated_at(at));
-        Vec::from_iter(is_rewrite.then_some(table))
+    /// Returns whether it may have written rows. A widening without `USING` does not.
+    fn may_rewrite(&self) -> bool {
+        let at = self.after.since;
+        !self.is_alike || self.table.sources.iter().any(|it| it.may_be_truncated_at(at))
     }
 
     pub(super) fn refusal(&self, holder: &Covered, keyed: &Schema) -> Error {
@@ -132,49 +124,43 @@ impl<'a> Conversion<'a> {
 }
 
 impl Eraser {
-    /// Checks one of the covered `tables`.
+    /// Checks a table against its own history.
     pub(super) async fn check_key_values(
         &self,
-        (table, tables): (&Covered, &[Covered]),
+        table: &Covered,
         request: &Request,
     ) -> Result<(), Error> {
         // An entry that records one computed column records all of them.
         let is_recorded =
             |it: &Conversion<'_>| table.computed.iter().any(|own| own.at == it.after.since);
         for conversion in Conversion::all(table).into_iter().filter(|it| !is_recorded(it)) {
-            for holder in conversion.holders(tables) {
-                Box::pin(self.check_conversion(&conversion, holder, request)).await?;
+            if conversion.may_rewrite() {
+                Box::pin(self.check_conversion(&conversion, request)).await?;
             }
         }
         Ok(())
     }
 
     /// Requires that a conversion has only cast the keys of the erased rows, and of those that look
-    /// like them. `holder` has the earlier rows.
+    /// like them.
     async fn check_conversion(
         &self,
         conversion: &Conversion<'_>,
-        holder: &Covered,
         request: &Request,
     ) -> Result<(), Error> {
         let &Conversion { table, before, after, is_alike } = conversion;
         let Some(keyed) = table.with_requested(&after.schema) else { return Ok(()) };
         let (compared, upto) = (&other_columns(&keyed, &before.schema), after.since);
-        let (earlier, mut converted) = (conversion.earlier_rows(holder), table.rows());
+        let (earlier, mut converted) = (conversion.earlier_rows(table), table.rows());
         converted.retain(|(it, _)| it.version() == after.version);
         if earlier.is_empty() || converted.is_empty() {
             return Ok(());
         }
-        let is_own = holder.record.dataset == table.record.dataset;
-        // After a widening, a compaction also writes earlier rows in the new version.
-        let from = if is_alike && !is_own { upto } else { LogIndex(0) };
-        let earlier = Side::upto((holder, earlier), upto, compared);
-        let converted = Side { table, sources: converted, from, upto, compared };
-        // Rows that resemble no earlier one are new, unless other columns were converted too. A clone
-        // also lacks those that were written after it was made.
+        let earlier = Side::upto((table, earlier), upto, compared);
+        let converted = Side::upto((table, converted), upto, compared);
+        // Rows that resemble no earlier one are new, unless other columns were converted too.
         let is_one_column = is_alike && after.version.0 == before.version.0 + 1;
-        let allows_new = !is_own || is_one_column;
-        let unexplained = self.unexplained((&earlier, &converted), request, allows_new).await?;
+        let unexplained = self.unexplained((&earlier, &converted), request, is_one_column).await?;
         // Unrecorded, another column's `USING` rules out the key's only if there was just one.
         let is_recent = recorded_since(self.cx.view())? <= upto;
         let may_be_other = is_one_column || (is_alike && is_recent);
@@ -184,7 +170,7 @@ impl Eraser {
         {
             return Ok(());
         }
-        Err(conversion.refusal(holder, &keyed))
+        Err(conversion.refusal(table, &keyed))
     }
 
     /// Returns the converted rows that are erased or look like an erased one, and that the earlier
@@ -268,11 +254,7 @@ impl Eraser {
         }
         let Some((first_null, holder, keyed)) = first_null else { return Ok(()) };
         let upto = family.iter().filter_map(keyed_at).max().unwrap_or(LogIndex::MAX);
-        let mut compared = keyed.clone();
-        for (_, schema) in family.iter().flat_map(Covered::rows) {
-            compared.fields = other_columns(&compared, schema).fields;
-        }
-        compared.key_columns.clear();
+        let compared = common_columns(family, &keyed);
         // A rewrite repeats a row with a later index.
         let mut firsts = BTreeMap::new();
         for table in family {
@@ -318,7 +300,6 @@ impl Eraser {
     ) -> Result<(), Error> {
         for &(source, schema) in &side.sources {
             let keyed = side.table.with_requested(schema);
-            let from = if source.is_loaded_at(side.from) { 0 } else { side.from.0 };
             let mut each = |batch: &RecordBatch| {
                 let mut keys = vec![None; batch.num_rows()];
                 if let Some(keyed) = &keyed {
@@ -327,7 +308,7 @@ impl Eraser {
                 let rows = hashes(batch, schema, side.compared)?.into_iter().zip(keys);
                 for ((rest, key), index) in rows.zip(row_indexes(batch)?) {
                     let is_erased = key.as_ref().is_some_and(|key| request.keys.contains(key));
-                    if (from..=side.upto.0).contains(index) {
+                    if *index <= side.upto.0 {
                         visit(Row { rest, key, is_erased, index: *index });
                     }
                 }
@@ -347,6 +328,12 @@ fn keyed_at(table: &Covered) -> Option<LogIndex> {
     };
     let since = table.history.entries.windows(2).rfind(adds_key)?[1].since;
     (table.record.floor < since).then_some(since)
+}
+
+/// Returns the columns outside the key of `keyed` that all rows of a family have in the same type.
+pub(super) fn common_columns(family: &[Covered], keyed: &Schema) -> Schema {
+    let schemas = family.iter().flat_map(Covered::rows).map(|(_, schema)| schema);
+    schemas.fold(other_columns(keyed, keyed), |common, schema| other_columns(&common, schema))
 }
 
 /// Returns the columns outside the key of `keyed` that another version has in the same type.

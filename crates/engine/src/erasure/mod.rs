@@ -25,6 +25,7 @@ mod scope;
 mod stored_rows;
 mod targets;
 mod unrecorded;
+mod unrecorded_merges;
 
 use std::sync::Arc;
 

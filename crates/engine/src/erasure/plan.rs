@@ -9,10 +9,11 @@ use alluvium_types::{Command, ErasureChange, ErasureTarget, LogIndex};
 use arrow::array::RecordBatch;
 
 use super::Eraser;
-use super::computed_keys::check_computed_keys;
+use super::computed_keys::check_computed_key;
 use super::request::Request;
-use super::scope::{self, Covered, refusal};
+use super::scope::{self, Covered, UsedKey, refusal};
 use super::stored_rows::{Source, may_have};
+use super::unrecorded_merges;
 use crate::authentication::secrets::random_bytes;
 use crate::error::Error;
 use crate::log::targets::Target;
@@ -67,12 +68,7 @@ impl Eraser {
         }
         let mut targets = Vec::new();
         for family in &families {
-            Box::pin(self.check_casts(family, &request)).await?;
-            let own = Box::pin(self.targets(family, &request)).await?;
-            check_computed_keys(family, &own, named.record.dataset)?;
-            Box::pin(self.check_unrecorded(family, &request, named.record.dataset)).await?;
-            Box::pin(self.check_filled(family, &request)).await?;
-            targets.extend(own);
+            targets.extend(Box::pin(self.plan_family(family, &request, &named)).await?);
         }
         let derived = targets.iter().flat_map(|target| target.keys.iter().flatten());
         let bytes: usize = derived.map(|key| key.len().max(HASH_BYTES) + LENGTH_BYTES).sum();
@@ -85,7 +81,7 @@ impl Eraser {
         let erased = ErasedKeys::new(Some(targets.clone()), &request.keys);
         let tables = Vec::from_iter(families.into_iter().flatten());
         for table in &tables {
-            Box::pin(self.check_key_values((table, &tables), &request)).await?;
+            Box::pin(self.check_key_values(table, &request)).await?;
             // No tombstone could hide the rows from the writes that copy them.
             let is_keyless = table.history.present().schema.key_columns.is_empty();
             if is_keyless
@@ -101,6 +97,27 @@ impl Eraser {
         let command = Command::Erasure(change);
         self.proposer.check_format(&command).await?;
         Ok(Plan { command, request, tables, erased, seen })
+    }
+
+    /// Returns the targets of a family, unless one of their values may be another row's.
+    async fn plan_family(
+        &self,
+        family: &[Covered],
+        request: &Request,
+        named: &Target,
+    ) -> Result<Vec<ErasureTarget>, Error> {
+        Box::pin(self.check_casts(family, request)).await?;
+        let targets = Box::pin(self.targets(family, request)).await?;
+        for key in UsedKey::all(&targets) {
+            check_computed_key(family, key, named.record.dataset)?;
+            Box::pin(self.check_unrecorded(family, (key, request), named.record.dataset)).await?;
+        }
+        for branch in unrecorded_merges::suspects(self.cx.view(), family)? {
+            self.inventory.await_all_files(self.cx.applied(), false).await?;
+            Box::pin(self.check_merge(family, &branch, request)).await?;
+        }
+        Box::pin(self.check_filled(family, request)).await?;
+        Ok(targets)
     }
 
     /// Returns the command that begins an erasure. During an upgrade an older one will do if it has

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use alluvium_state_machine::View;
 use alluvium_state_machine::catalog::{self, ComputedColumn, SchemaHistory, encode_alike};
 use alluvium_state_machine::record::DatasetRecord;
-use alluvium_types::{CommandKind, Field, LogIndex, Rejection, Schema};
+use alluvium_types::{CommandKind, ErasureTarget, Field, LogIndex, Rejection, Schema};
 
 use super::stored_rows::Source;
 use crate::error::Error;
@@ -25,6 +25,35 @@ pub(super) struct Covered {
 
 /// Covered tables with a common ancestor. There is at least one.
 pub(super) type Family = Vec<Covered>;
+
+/// Columns by whose values an erasure finds rows: the requested ones, or those of another key.
+#[derive(Clone, Copy)]
+pub(super) struct UsedKey<'a>(Option<&'a ErasureTarget>);
+
+impl<'a> UsedKey<'a> {
+    pub(super) const REQUESTED: Self = Self(None);
+
+    pub(super) fn all(targets: &'a [ErasureTarget]) -> Vec<Self> {
+        let has_values = |it: &ErasureTarget| it.keys.as_ref().is_some_and(|it| !it.is_empty());
+        let others = targets.iter().filter(|it| !it.has_requested_columns && has_values(it));
+        [None].into_iter().chain(others.map(Some)).map(Self).collect()
+    }
+
+    pub(super) fn is_requested(self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Returns a version with these columns as its key, if it has them.
+    pub(super) fn keyed(self, table: &Covered, schema: &Schema) -> Option<Schema> {
+        table.history.keyed_by(schema, self.0.map_or(&table.columns, |it| &it.columns))
+    }
+
+    /// Returns whether the rows of a version are found by these columns.
+    pub(super) fn selects(self, table: &Covered, schema: &Schema) -> bool {
+        self.keyed(table, schema).is_some()
+            && self.0.is_none_or(|it| catalog::locate(it, &table.history, schema).is_some())
+    }
+}
 
 impl Covered {
     /// Returns a version with the request's columns as its key, if it has them.

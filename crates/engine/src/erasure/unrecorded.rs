@@ -9,7 +9,7 @@ use alluvium_types::{DatasetKey, LogIndex, Schema};
 use super::Eraser;
 use super::changed_values::{Conversion, Row, SAMPLED_ROWS_MAX, Side};
 use super::request::Request;
-use super::scope::Covered;
+use super::scope::{Covered, UsedKey};
 use crate::error::Error;
 
 impl Conversion<'_> {
@@ -18,42 +18,48 @@ impl Conversion<'_> {
         self.after.since == self.table.history.entries[0].since
     }
 
-    /// Returns whether it may have been made below an index.
-    fn may_precede(&self, index: LogIndex, family: &[Covered]) -> bool {
+    /// Returns whether it may have been made below an index. `family` has all of the same key.
+    fn may_precede(&self, index: LogIndex, family: &[Self]) -> bool {
         if self.after.since < index || !self.is_inherited() {
             return self.after.since < index;
         }
-        let is_source = |it: &Conversion<'_>| {
+        let is_source = |it: &&Self| {
             !it.is_inherited()
                 && it.after.since < self.after.since
                 && (it.after.version, &it.after.schema) == (self.after.version, &self.after.schema)
         };
-        let sources = family.iter().flat_map(Conversion::steps).filter(is_source);
-        let first = sources.map(|it| it.after.since).min();
+        let first = family.iter().filter(is_source).map(|it| it.after.since).min();
         // The source may be purged.
         first.unwrap_or(LogIndex(self.table.history.root.incarnation.0)) < index
     }
 }
 
 impl Eraser {
-    /// Checks a family. The request has keys of the table `named`.
+    /// Checks one key of a family. The request has keys of the table `named`.
     pub(super) async fn check_unrecorded(
         &self,
         family: &[Covered],
-        request: &Request,
+        (key, request): (UsedKey<'_>, &Request),
         named: DatasetKey,
     ) -> Result<(), Error> {
         let since = recorded_since(self.cx.view())?;
-        let all = family.iter().flat_map(Conversion::steps);
-        for conversion in Vec::from_iter(all.filter(|it| it.may_precede(since, family))) {
-            let Conversion { table, after, .. } = conversion;
+        let all = Vec::from_iter(family.iter().flat_map(|it| Conversion::steps(it, key)));
+        for conversion in &all {
+            let &Conversion { table, after, .. } = conversion;
             let has_new_keys = table.record.dataset == named
                 || table.sources.iter().any(|it| after.version <= it.version());
-            let keyed = table.with_requested(&after.schema).filter(|_| has_new_keys);
-            let Some(keyed) = keyed else { continue };
-            for holder in family.iter().filter(|it| it.record.dataset != table.record.dataset) {
-                if !conversion.earlier_rows(holder).is_empty()
-                    && !Box::pin(self.has_kept_rows(&conversion, holder, request)).await?
+            let keyed = key.keyed(table, &after.schema);
+            let Some(keyed) = keyed.filter(|_| has_new_keys && conversion.may_precede(since, &all))
+            else {
+                continue;
+            };
+            for holder in family {
+                // Only the requested columns are compared with the table's own earlier rows.
+                let is_compared =
+                    key.is_requested() && holder.record.dataset == table.record.dataset;
+                if !is_compared
+                    && conversion.earlier_rows(holder).iter().any(|it| key.selects(holder, it.1))
+                    && !Box::pin(self.has_kept_rows(conversion, holder, request)).await?
                 {
                     return Err(conversion.refusal(holder, &keyed));
                 }
