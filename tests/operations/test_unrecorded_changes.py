@@ -10,6 +10,9 @@ CLONED = """CREATE TABLE @ (id INT PRIMARY KEY, note TEXT);
     INSERT INTO @ VALUES (1, 'ann'), (2, 'bo'), (5, 'cy'); CREATE TABLE @_old CLONE @"""
 UPPER = "UPDATE @ SET note = upper(note)"
 SHIFT = UPPER + "; ALTER TABLE @ ALTER id TYPE {0} USING (id + 1)::{0}"
+PLAIN_SHIFT = "ALTER TABLE @ ALTER id TYPE INT USING id + 1"
+REKEY = """ALTER TABLE @ ADD mail TEXT; UPDATE @ SET mail = note;
+    ALTER TABLE @ DROP CONSTRAINT @_pkey; ALTER TABLE @ ADD PRIMARY KEY (mail)"""
 WIDEN = "ALTER TABLE @ ALTER id TYPE BIGINT"
 SWAP = "CASE WHEN id < 3 THEN 3 - id ELSE id END"
 EXPIRED = {"same": "INT", "wider": "BIGINT", "other": "TEXT"}
@@ -19,14 +22,19 @@ ON_MAIN = {table: SHIFT.format(new) for table, new in EXPIRED.items()} | {
     "two": f"""DELETE FROM @_old; ALTER TABLE @ ALTER id TYPE INT USING {SWAP},
         ALTER note TYPE TEXT USING upper(note)""",
     "widened": f"{WIDEN}; UPDATE @ SET note = 'BO' WHERE id = 2",
-    "rekeyed": f"""DROP TABLE @_old PURGE; {SHIFT.format("INT")}; ALTER TABLE @ ADD mail TEXT;
-        UPDATE @ SET mail = note; ALTER TABLE @ DROP CONSTRAINT @_pkey;
-        ALTER TABLE @ ADD PRIMARY KEY (mail)""",
+    "rekeyed": f"DROP TABLE @_old PURGE; {UPPER}; {PLAIN_SHIFT}; {REKEY}",
 }
 ON_BRANCH = {
     "early": SHIFT.format("BIGINT"),
     "early_same": SHIFT.format("INT"),
     "early_swapped": f"ALTER TABLE @ ADD n INT; ALTER TABLE @ ALTER id TYPE INT USING {SWAP}",
+    "early_alike": f"UPDATE @ SET note = 'x'; {PLAIN_SHIFT}",
+    "early_checked": f"{PLAIN_SHIFT}, ADD CHECK (0 < id)",
+    "early_retyped": PLAIN_SHIFT,
+    "early_rekeyed": PLAIN_SHIFT,
+    "early_purged": PLAIN_SHIFT,
+    "early_restored": PLAIN_SHIFT,
+    "abandoned": "ALTER TABLE @ ADD n INT",
     "early_updated": f"{UPPER}; ALTER TABLE @ ADD n INT",
     "early_filled": "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; UPDATE @ SET n = id",
     "late": SHIFT.format("BIGINT"),
@@ -46,7 +54,13 @@ def change_on_branch(lake, branch, tables):
 
 def change_at_format_14(lake):
     change_on_branch(lake, "early", [it for it in ON_BRANCH if it.startswith("early")])
+    lake.run("CREATE TAG unmerged")
     lake.run("MERGE BRANCH early; DROP BRANCH IF EXISTS early")
+    lake.run("""
+        DROP TABLE early_restored_old PURGE; CREATE TABLE merged CLONE early_restored;
+        RESTORE TABLE early_restored TO TAG unmerged; DROP TAG unmerged""")
+    change_on_branch(lake, "abandoned", ["abandoned"])
+    lake.run("DROP BRANCH abandoned")
     change_on_branch(lake, "late", ["late", "late_same", "late_widened"])
     for table, change in ON_MAIN.items():
         lake.run(f"{CLONED}; {change}".replace("@", table))
@@ -103,6 +117,37 @@ def test_so_is_a_conversion_that_a_merge_stored_as_an_update(lake, table):
     assert [row[1].lower() for row in lake.rows(table)] == ["bo", "cy"]
 
 
+@pytest.mark.parametrize("table", ["early_alike", "early_checked"])
+def test_no_other_change_of_the_branch_hides_it(lake, table):
+    for _ in range(2):
+        assert "changed together" in lake.server.failure("erase", table, "--key", "2")
+        forget_history(lake, table)
+
+
+def test_no_later_change_hides_it(lake):
+    lake.run("ALTER TABLE early_retyped ALTER note TYPE BYTEA USING note::bytea")
+    assert "by a merge" in lake.server.failure("erase", "early_retyped", "--key", "2")
+    lake.run(REKEY.replace("@", "early_rekeyed"))
+    assert "by a merge" in lake.server.failure("erase", "early_rekeyed", "--key", "ann")
+    forget_history(lake, "early_purged")
+    lake.run("""
+        CREATE TABLE link CLONE early_purged; CREATE TABLE heir CLONE link;
+        DROP TABLE link PURGE; DROP TABLE early_purged PURGE""")
+    assert "early_purged_old" in lake.server.failure("erase", "heir", "--key", "2")
+
+
+def test_a_restored_table_has_the_earlier_rows_again(lake):
+    forget_history(lake, "early_restored", "merged")
+    assert "by a merge" in lake.server.failure("erase", "merged", "--key", "2")
+
+
+def test_a_dropped_branch_is_no_obstacle(lake):
+    lake.run("UPDATE abandoned SET note = 'later' WHERE id = 2")
+    forget_history(lake, "abandoned")
+    lake.erase("abandoned", "2")
+    assert lake.rows("abandoned") == lake.rows("abandoned_old") == [(1, "ann"), (5, "cy")]
+
+
 @pytest.mark.parametrize("table", ["early_updated", "early_filled"])
 def test_other_merged_changes_are_no_obstacle(lake, table):
     lake.run(f"UPDATE {table} SET note = 'later' WHERE id = 2")
@@ -126,7 +171,7 @@ def test_it_is_one_for_a_later_clone_of_a_purged_table(lake):
 
 def test_the_conversion_of_another_column_hides_none_of_the_key(lake):
     forget_history(lake, "two_old")
-    assert "were changed together" in lake.server.failure("erase", "two", "--key", "2")
+    assert "changed together" in lake.server.failure("erase", "two", "--key", "2")
 
 
 def test_a_widened_key_is_no_obstacle(lake):

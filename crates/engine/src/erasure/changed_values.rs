@@ -113,11 +113,12 @@ impl<'a> Conversion<'a> {
         let (columns, at) = (listed(keyed), self.after.since);
         let change = format!("changed together with their type, at index {at}");
         match holder.record.dataset == self.table.record.dataset {
-            true => holder.ambiguity(&format!("the values of {columns} were {change}")),
+            true => holder.ambiguity(&format!("the values of {columns} may have been {change}")),
             false => holder.refusal(&format!(
                 "it has rows from before the values of {columns} in table \"{}\" may have been \
-                 {change}; delete those rows, compact the table and expire its history, or purge it",
-                self.table.record.name
+                 {change}; {}",
+                self.table.record.name,
+                holder.remedy(true)
             )),
         }
     }

@@ -40,13 +40,10 @@ fn refusal(
     (table, key): (&Covered, &Schema),
     conversion: &ComputedColumn,
 ) -> Error {
-    let remedy = match holder.computed.contains(conversion) {
-        true => "compact the table and expire its history",
-        false => "delete those rows, compact the table and expire its history",
-    };
+    let remedy = holder.remedy(!holder.computed.contains(conversion));
     holder.refusal(&format!(
         "it has rows from before the values of {} in table \"{}\" were changed together with their \
-         type, at index {}; {remedy}, or purge it",
+         type, at index {}; {remedy}",
         listed(key),
         table.record.name,
         conversion.at

@@ -108,13 +108,14 @@ impl Eraser {
     ) -> Result<Vec<ErasureTarget>, Error> {
         Box::pin(self.check_casts(family, request)).await?;
         let targets = Box::pin(self.targets(family, request)).await?;
-        for key in UsedKey::all(&targets) {
+        let keys = UsedKey::all(&targets);
+        for &key in &keys {
             check_computed_key(family, key, named.record.dataset)?;
             Box::pin(self.check_unrecorded(family, (key, request), named.record.dataset)).await?;
         }
         for branch in unrecorded_merges::suspects(self.cx.view(), family)? {
             self.inventory.await_all_files(self.cx.applied(), false).await?;
-            Box::pin(self.check_merge(family, &branch, request)).await?;
+            Box::pin(self.check_merge(family, &branch, (&keys, request))).await?;
         }
         Box::pin(self.check_filled(family, request)).await?;
         Ok(targets)

@@ -71,6 +71,16 @@ impl Covered {
         refusal(&format!("cannot erase from table \"{}\"{place}: {reason}", self.record.name))
     }
 
+    /// Returns how to get rid of its rows from before a conversion. Some of them may be live.
+    pub(super) fn remedy(&self, are_live: bool) -> &'static str {
+        match (&self.branch, are_live) {
+            // Its history is kept for the merge.
+            (Some(_), _) => "drop it on the branch, or drop the branch",
+            (None, true) => "delete its rows, compact it and expire its history, or purge it",
+            (None, false) => "compact the table and expire its history, or purge it",
+        }
+    }
+
     /// As [`Self::refusal`], for an obstacle in its history.
     pub(super) fn ambiguity(&self, reason: &str) -> Error {
         let hint = match self.record.dropped {

@@ -5,27 +5,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_state_machine::View;
-use alluvium_state_machine::catalog::{self, FormerBranchTable};
+use alluvium_state_machine::catalog::{self, FormerBranchTable, SchemaEntry};
 use alluvium_state_machine::record::FileState;
-use alluvium_types::{LogIndex, Schema};
+use alluvium_types::{KeyBlock, LogIndex, Schema};
 
 use super::Eraser;
 use super::changed_values::{Row, Side, common_columns};
 use super::request::Request;
-use super::scope::{Covered, listed};
+use super::scope::{Covered, UsedKey, listed};
 use super::stored_rows::Source;
 use crate::error::Error;
-
-/// The hashes of the other columns in the versions of each requested key.
-type Versions = BTreeMap<Vec<u8>, BTreeSet<u128>>;
-
-/// A table's versions of the requested keys, by when they were written relative to a merge.
-#[derive(Default)]
-struct Written {
-    before: Versions,
-    merged: Versions,
-    all: Versions,
-}
 
 /// Returns the ends of branches that may have been merges with such a conversion.
 pub(super) fn suspects(
@@ -42,12 +31,94 @@ pub(super) fn suspects(
         let entries = source.map_or(&[][..], |it| &it.history.entries);
         let base = entries.iter().rfind(|it| it.since <= branch.started);
         // A merge need not take as many versions as the branch did, so it accounts for only one.
-        let is_redefined = entries.iter().any(|it| it.since == branch.ended);
-        base.map_or(1, |it| it.version.0) + u32::from(is_redefined) < branch.schema_version.0
+        let is_merged =
+            |it: &[SchemaEntry]| it[1].since == branch.ended && it[0].schema != it[1].schema;
+        let known =
+            base.map_or(1, |it| it.version.0) + u32::from(entries.windows(2).any(is_merged));
+        known < branch.schema_version.0
     };
     let mut found = catalog::former_branch_tables(view)?;
     found.retain(|it| it.ended < since && sources.contains(&it.source) && has_unknown_version(it));
     Ok(found)
+}
+
+/// A covered table, as seen from the end of a branch.
+struct Member<'a> {
+    table: &'a Covered,
+    /// Whether it is the table that the branch may have been merged into, or a later clone of that.
+    is_later: bool,
+    /// Whether an ancestor is purged, so that only its rows can show that.
+    is_orphan: bool,
+    /// What the entry removed from it, if it still has those rows.
+    removed: Option<Removed>,
+}
+
+enum Removed {
+    Keys(Vec<KeyBlock>),
+    /// Whole files, or rows by another key than the requested one.
+    Unknown,
+}
+
+impl<'a> Member<'a> {
+    fn new(
+        view: &dyn View,
+        table: &'a Covered,
+        branch: &FormerBranchTable,
+        request: &Request,
+    ) -> Result<Self, Error> {
+        let (at, dataset) = (branch.ended, table.record.dataset);
+        let mut ancestor = dataset;
+        while ancestor != branch.source {
+            match catalog::clone_of(view, ancestor)? {
+                Some(clone) if at <= clone.at => ancestor = clone.source,
+                None if ancestor != table.history.root => break,
+                // The same merge may have written to it too.
+                _ => return Ok(Self { table, is_later: false, is_orphan: false, removed: None }),
+            }
+        }
+        let read_at = at.max(table.record.floor);
+        let deleted = catalog::tombstones_after(view, dataset, LogIndex(at.0 - 1), read_at)?;
+        let keys = Vec::from_iter(deleted.into_iter().filter(|it| it.0 == at).map(|it| it.1));
+        let has_copied = table.sources.iter().any(|it| {
+            matches!(it, Source::File(file)
+                if matches!(file.state, FileState::Replaced { since, .. } if since == at))
+        });
+        let then = &table.history.at(at).unwrap_or(&table.history.entries[0]).schema;
+        let is_requested =
+            table.with_requested(then).is_some_and(|it| it == *then && request.fits(then));
+        let removed = match (has_copied, keys.is_empty()) {
+            (false, true) => None,
+            (false, false) if is_requested => Some(Removed::Keys(keys)),
+            (_, _) => Some(Removed::Unknown),
+        };
+        let is_orphan = ancestor != branch.source;
+        Ok(Self { table, is_later: !is_orphan || removed.is_some(), is_orphan, removed })
+    }
+
+    fn may_have_removed(&self, key: &[u8]) -> bool {
+        match &self.removed {
+            Some(Removed::Keys(blocks)) => blocks.iter().any(|it| it.contains(key)),
+            Some(Removed::Unknown) => true,
+            None => false,
+        }
+    }
+}
+
+/// When a row was written, relative to the end of a branch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Written {
+    Before,
+    At,
+    After,
+}
+
+/// The hashes of the other columns that a requested key has had.
+#[derive(Default)]
+struct Versions {
+    before: BTreeSet<u128>,
+    after: BTreeSet<u128>,
+    /// Whether the key may have had a row when the branch ended.
+    has_existed: bool,
 }
 
 impl Eraser {
@@ -56,111 +127,122 @@ impl Eraser {
         &self,
         family: &[Covered],
         branch: &FormerBranchTable,
-        request: &Request,
+        (keys, request): (&[UsedKey<'_>], &Request),
     ) -> Result<(), Error> {
         let keyed = |it: &Covered| it.with_requested(&it.history.present().schema);
         let Some(keyed) = family.iter().find_map(keyed) else { return Ok(()) };
-        let (at, compared) = (branch.ended, common_columns(family, &keyed));
-        let change = format!(
-            "the values of {} may have been changed together with their type, by a merge at index {at}",
-            listed(&keyed)
-        );
-        let (mut merged, mut others, mut has_history) = (Versions::new(), Vec::new(), false);
-        for table in family {
-            let written = Box::pin(self.written(table, (at, &compared), request)).await?;
-            if !is_later(self.cx.view(), table, branch)? {
-                others.push((table, written.all));
-                continue;
-            }
-            has_history |= table.record.floor < at;
-            let is_kept = |key: &Vec<u8>| match (written.before.get(key), written.merged.get(key)) {
-                (Some(before), Some(merged)) => merged.is_subset(before),
-                (before, merged) => before.is_none() && merged.is_none(),
-            };
-            if !self.replaced_keys(table, at, request, &written)?.iter().all(is_kept) {
-                return Err(table.refusal(&format!(
-                    "{change}; compact the table and expire its history, or purge it"
-                )));
-            }
-            for (key, rests) in written.all {
-                merged.entry(key).or_default().extend(rests);
-            }
+        let members = family.iter().map(|it| Member::new(self.cx.view(), it, branch, request));
+        let (mut members, at) = (members.collect::<Result<Vec<_>, _>>()?, branch.ended);
+        let Some(holder) = self.holder(&mut members, at, request).await? else { return Ok(()) };
+        let compared = common_columns(family, &keyed);
+        // Nothing tells whether the values of a former key were kept.
+        if keys.iter().all(|it| it.is_requested())
+            && Box::pin(self.keeps_rows(&members, (at, &compared), request)).await?
+        {
+            return Ok(());
         }
-        // Without the history, nothing tells the changes of the merge from later ones.
-        let differs = |it: &&(&Covered, Versions)| !it.0.sources.is_empty() && it.1 != merged;
-        match others.iter().find(differs).filter(|_| !has_history && others.len() < family.len()) {
-            Some((holder, _)) => Err(holder.refusal(&format!(
-                "it has rows from before {change}; delete those rows, compact the table and \
-                 expire its history, or purge it"
-            ))),
-            None => Ok(()),
-        }
+        let Member { table, is_later, .. } = members[holder];
+        Err(table.refusal(&format!(
+            "it has rows from before the values of {} or of a former key may have been changed \
+             together with their type, by a merge at index {at}; {}",
+            listed(&keyed),
+            table.remedy(!is_later)
+        )))
     }
 
-    async fn written(
+    /// Returns the member with rows from before the end of a branch, if that may have replaced rows.
+    async fn holder(
+        &self,
+        members: &mut [Member<'_>],
+        at: LogIndex,
+        request: &Request,
+    ) -> Result<Option<usize>, Error> {
+        let has_rows = |it: &Member<'_>| !it.table.sources.is_empty();
+        let has_history = members.iter().any(|it| it.is_later && it.table.record.floor < at);
+        let own = members.iter().position(|it| it.removed.is_some());
+        if own.is_some() || has_history || members.iter().filter(|it| has_rows(it)).count() < 2 {
+            return Ok(own);
+        }
+        let (none, mut found) = (Schema { fields: vec![], key_columns: vec![] }, Vec::new());
+        for member in members.iter_mut().filter(|it| it.is_later || it.is_orphan) {
+            let mut times = BTreeSet::new();
+            let mut add = |_, written| _ = times.insert(written);
+            self.read_written(member.table, (at, &none), request, &mut add).await?;
+            member.is_later |= times.contains(&Written::At);
+            found.extend(member.is_later.then_some((member, times)));
+        }
+        let is_merge = found.iter().any(|it| it.1.contains(&Written::At));
+        let oldest = found.iter().filter_map(|it| it.1.first().copied()).min();
+        for (member, times) in found {
+            // A restore may have brought the earlier rows back.
+            member.is_later = !is_merge || times.first() != Some(&Written::After);
+        }
+        // A dropped branch leaves the same records. Then older rows remain, and none has its index.
+        let may_be_merge = is_merge || oldest == Some(Written::After);
+        Ok(members.iter().position(|it| !it.is_later && has_rows(it)).filter(|_| may_be_merge))
+    }
+
+    /// Returns whether each requested key has had the same other columns on both sides, and no row
+    /// that may have taken its place has had them too.
+    async fn keeps_rows(
+        &self,
+        members: &[Member<'_>],
+        view: (LogIndex, &Schema),
+        request: &Request,
+    ) -> Result<bool, Error> {
+        let has_history = members.iter().any(|it| it.removed.is_some());
+        let mut keys = BTreeMap::<Vec<u8>, Versions>::new();
+        for member in members {
+            let mut add = |row: Row, written| {
+                let Some(key) = row.key.filter(|_| row.is_erased) else { return };
+                let is_before = !member.is_later || written == Written::Before;
+                let is_after = member.is_later && !(is_before && member.may_have_removed(&key));
+                let versions = keys.entry(key).or_default();
+                versions.has_existed |= written != Written::After || !has_history;
+                versions.before.extend(is_before.then_some(row.rest));
+                versions.after.extend(is_after.then_some(row.rest));
+            };
+            self.read_written(member.table, view, request, &mut add).await?;
+        }
+        keys.retain(|_, it| it.has_existed);
+        let mut owners = BTreeMap::new();
+        for (key, it) in &keys {
+            owners.extend(it.before.intersection(&it.after).map(|rest| (*rest, key)));
+        }
+        for member in members {
+            let mut discard = |row: Row, written| {
+                let key = row.key.unwrap_or_default();
+                let may_have_moved = match (member.is_later, written) {
+                    (true, Written::Before) => member.may_have_removed(&key),
+                    (true, Written::At) => true,
+                    (true, Written::After) => false,
+                    (false, _) => !has_history,
+                };
+                if may_have_moved && owners.get(&row.rest).is_some_and(|it| **it != key) {
+                    owners.remove(&row.rest);
+                }
+            };
+            self.read_written(member.table, view, request, &mut discard).await?;
+        }
+        Ok(BTreeSet::from_iter(owners.into_values()).len() == keys.len())
+    }
+
+    async fn read_written(
         &self,
         table: &Covered,
         (at, compared): (LogIndex, &Schema),
         request: &Request,
-    ) -> Result<Written, Error> {
-        let mut found = Written::default();
+        visit: &mut (dyn FnMut(Row, Written) + Send),
+    ) -> Result<(), Error> {
         for (source, schema) in table.rows() {
-            let mut add = |row: Row| {
-                let Some(key) = row.key.filter(|_| row.is_erased) else { return };
-                let side = match row.index == at.0 || source.is_loaded_at(at) {
-                    true => Some(&mut found.merged),
-                    false => (row.index < at.0).then_some(&mut found.before),
-                };
-                for versions in side.into_iter().chain([&mut found.all]) {
-                    versions.entry(key.clone()).or_default().insert(row.rest);
-                }
+            let mut each = |row: Row| match row.index {
+                index if index == at.0 || source.is_loaded_at(at) => visit(row, Written::At),
+                index if index < at.0 => visit(row, Written::Before),
+                _ => visit(row, Written::After),
             };
             let side = Side::upto((table, vec![(source, schema)]), LogIndex::MAX, compared);
-            self.read_side(&side, request, &mut add).await?;
+            self.read_side(&side, request, &mut each).await?;
         }
-        Ok(found)
+        Ok(())
     }
-
-    /// Returns the requested keys that an entry may have deleted or written, if the table still has
-    /// the rows that it removed. An entry that removed none has changed no key.
-    fn replaced_keys(
-        &self,
-        table: &Covered,
-        at: LogIndex,
-        request: &Request,
-        written: &Written,
-    ) -> Result<BTreeSet<Vec<u8>>, Error> {
-        let (view, dataset) = (self.cx.view(), table.record.dataset);
-        let (after, read_at) = (LogIndex(at.0 - 1), at.max(table.record.floor));
-        let mut deleted = catalog::tombstones_after(view, dataset, after, read_at)?;
-        deleted.retain(|(index, _)| *index == at);
-        let has_copied = table.sources.iter().any(|it| {
-            matches!(it, Source::File(file)
-                if matches!(file.state, FileState::Replaced { since, .. } if since == at))
-        });
-        if deleted.is_empty() && !has_copied {
-            return Ok(BTreeSet::new());
-        }
-        let then = &table.history.at(at).unwrap_or(&table.history.entries[0]).schema;
-        let is_comparable = !has_copied
-            && table.with_requested(then).is_some_and(|it| it == *then && request.fits(then));
-        let is_replaced = |key: &&Vec<u8>| {
-            !is_comparable
-                || written.merged.contains_key(*key)
-                || deleted.iter().any(|(_, keys)| keys.contains(key))
-        };
-        Ok(written.all.keys().filter(is_replaced).cloned().collect())
-    }
-}
-
-/// Returns whether a table is the one that a branch was merged into, or a later clone of it.
-fn is_later(view: &dyn View, table: &Covered, branch: &FormerBranchTable) -> Result<bool, Error> {
-    let mut dataset = table.record.dataset;
-    while dataset != branch.source {
-        match catalog::clone_of(view, dataset)? {
-            Some(clone) if branch.ended <= clone.at => dataset = clone.source,
-            _ => return Ok(false),
-        }
-    }
-    Ok(true)
 }
