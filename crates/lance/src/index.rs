@@ -9,10 +9,10 @@ use alluvium_materialize::lance::backend::{LanceError, TableVersion, TwinReader}
 use alluvium_materialize::lance::index::{
     IndexedVersion, Lookup, Segment, TextStatistics, VectorForm,
 };
+use alluvium_stdx::boxed_impl;
 use alluvium_types::{FileId, SearchParams};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use async_trait::async_trait;
 use lance::Dataset;
 use lance::index::DatasetIndexInternalExt as _;
 use lance_index::metrics::NoOpMetricsCollector;
@@ -71,86 +71,91 @@ impl Snapshot {
     }
 }
 
-#[async_trait]
-impl IndexedVersion for Snapshot {
-    fn version(&self) -> &TableVersion {
-        self.describe()
-    }
+boxed_impl!(
+    /// Searches and reads of one version.
+    impl IndexedVersion for Snapshot {
+        fn version(&self) -> &TableVersion {
+            self.describe()
+        }
 
-    fn segments(&self) -> Vec<Segment> {
-        let segment = |metadata: &IndexMetadata| {
-            let (label, form) = name::split(&metadata.name);
-            Some(Segment {
-                id: metadata.uuid.as_u128(),
-                label: label.to_owned(),
-                effort: match form {
-                    None | Some(VectorForm::Exact) => Some(1),
-                    Some(_) => self.effort_of(metadata),
-                },
-                file: self.file_of(metadata.fragment_bitmap.as_ref()?.min()?)?,
-                bytes: metadata.files.iter().flatten().map(|file| file.size_bytes).sum(),
+        fn segments(&self) -> Vec<Segment> {
+            let segment = |metadata: &IndexMetadata| {
+                let (label, form) = name::split(&metadata.name);
+                Some(Segment {
+                    id: metadata.uuid.as_u128(),
+                    label: label.to_owned(),
+                    effort: match form {
+                        None | Some(VectorForm::Exact) => Some(1),
+                        Some(_) => self.effort_of(metadata),
+                    },
+                    file: self.file_of(metadata.fragment_bitmap.as_ref()?.min()?)?,
+                    bytes: metadata.files.iter().flatten().map(|file| file.size_bytes).sum(),
+                })
+            };
+            self.indices()
+                .iter()
+                .filter(|metadata| self.is_intact(metadata))
+                .filter_map(segment)
+                .collect()
+        }
+
+        async fn nearest<'a, 'b, 'c>(
+            &self,
+            segment: &'a Segment,
+            query: &'b [f32],
+            count: usize,
+            params: SearchParams,
+            rows: &'c Arc<RoaringBitmap>,
+        ) -> Result<RoaringBitmap, LanceError> {
+            catch_panic(async {
+                self.locate(segment).await?.nearest(query, count, params, rows).await
             })
-        };
-        self.indices()
-            .iter()
-            .filter(|metadata| self.is_intact(metadata))
-            .filter_map(segment)
-            .collect()
-    }
-
-    async fn nearest(
-        &self,
-        segment: &Segment,
-        query: &[f32],
-        count: usize,
-        params: SearchParams,
-        rows: &Arc<RoaringBitmap>,
-    ) -> Result<RoaringBitmap, LanceError> {
-        catch_panic(async { self.locate(segment).await?.nearest(query, count, params, rows).await })
             .await
-    }
+        }
 
-    async fn look_up(
-        &self,
-        segment: &Segment,
-        lookup: &Lookup,
-    ) -> Result<RoaringBitmap, LanceError> {
-        catch_panic(async { self.locate(segment).await?.look_up(lookup).await }).await
-    }
+        async fn look_up<'a, 'b>(
+            &self,
+            segment: &'a Segment,
+            lookup: &'b Lookup,
+        ) -> Result<RoaringBitmap, LanceError> {
+            catch_panic(async { self.locate(segment).await?.look_up(lookup).await }).await
+        }
 
-    async fn text_statistics(
-        &self,
-        segment: &Segment,
-        terms: &[String],
-    ) -> Result<TextStatistics, LanceError> {
-        catch_panic(async { self.locate(segment).await?.text_statistics(terms).await }).await
-    }
+        async fn text_statistics<'a, 'b>(
+            &self,
+            segment: &'a Segment,
+            terms: &'b [String],
+        ) -> Result<TextStatistics, LanceError> {
+            catch_panic(async { self.locate(segment).await?.text_statistics(terms).await }).await
+        }
 
-    async fn text_search(
-        &self,
-        segment: &Segment,
-        terms: (&[String], &TextStatistics),
-        limit: Option<usize>,
-        rows: &Arc<RoaringBitmap>,
-    ) -> Result<Vec<(u32, f32)>, LanceError> {
-        catch_panic(async { self.locate(segment).await?.text_search(terms, limit, rows).await })
-            .await
-    }
+        async fn text_search<'a, 'b, 'c, 'd>(
+            &self,
+            segment: &'a Segment,
+            terms: (&'b [String], &'c TextStatistics),
+            limit: Option<usize>,
+            rows: &'d Arc<RoaringBitmap>,
+        ) -> Result<Vec<(u32, f32)>, LanceError> {
+            catch_panic(async { self.locate(segment).await?.text_search(terms, limit, rows).await })
+                .await
+        }
 
-    async fn take(
-        &self,
-        file: FileId,
-        positions: &[u32],
-        columns: &SchemaRef,
-    ) -> Result<RecordBatch, LanceError> {
-        catch_panic(rows::take(self, file, positions, columns)).await
-    }
+        async fn take<'a, 'b>(
+            &self,
+            file: FileId,
+            positions: &'a [u32],
+            columns: &'b SchemaRef,
+        ) -> Result<RecordBatch, LanceError> {
+            catch_panic(rows::take(self, file, positions, columns)).await
+        }
 
-    async fn read(
-        &self,
-        file: FileId,
-        columns: &SchemaRef,
-    ) -> Result<Box<dyn TwinReader>, LanceError> {
-        Ok(Box::new(catch_panic(rows::Columns::open(self, file, columns)).await?))
+        async fn read<'a>(
+            &self,
+            file: FileId,
+            columns: &'a SchemaRef,
+        ) -> Result<Box<dyn TwinReader>, LanceError> {
+            let reader = catch_panic(rows::Columns::open(self, file, columns)).await?;
+            Ok(Box::new(reader) as Box<dyn TwinReader>)
+        }
     }
-}
+);

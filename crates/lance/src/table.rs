@@ -10,11 +10,11 @@ use alluvium_materialize::lance::backend::{
     TableVersion, Twin, TwinReader, TwinWriter,
 };
 use alluvium_materialize::lance::index::IndexFiles;
+use alluvium_stdx::boxed_impl;
 use alluvium_storage::Bucket;
 use alluvium_storage::layout::lance::LanceTableName;
 use alluvium_types::{FileId, LogIndex, SchemaVersion};
 use arrow::datatypes::SchemaRef;
-use async_trait::async_trait;
 use object_store::path::Path;
 
 use crate::backend::Lance;
@@ -204,56 +204,62 @@ impl Table {
     }
 }
 
-#[async_trait]
-impl LanceTable for Table {
-    async fn state(&self) -> Result<TableState, LanceError> {
-        catch_panic(async {
-            let head = self.head(&mut *self.versions.lock().await).await?;
-            Ok(self.state_of(head.snapshot.as_deref(), &head.corrupt))
-        })
-        .await
-    }
+boxed_impl!(
+    /// A panic in Lance is returned as an error.
+    impl LanceTable for Table {
+        fn indexes(&self) -> Option<&dyn IndexFiles> {
+            Some(self)
+        }
 
-    async fn check(&self) -> Result<TableState, LanceError> {
-        catch_panic(self.check_objects(|_| true)).await
-    }
+        async fn state(&self) -> Result<TableState, LanceError> {
+            catch_panic(async {
+                let head = self.head(&mut *self.versions.lock().await).await?;
+                Ok(self.state_of(head.snapshot.as_deref(), &head.corrupt))
+            })
+            .await
+        }
 
-    async fn check_except_twins(&self) -> Result<TableState, LanceError> {
-        catch_panic(self.check_objects(|key| self.store.name.twin_of(key).is_none())).await
-    }
+        async fn check(&self) -> Result<TableState, LanceError> {
+            catch_panic(self.check_objects(|_| true)).await
+        }
 
-    async fn create_twin(
-        &self,
-        file: FileId,
-        schema_version: SchemaVersion,
-        schema: SchemaRef,
-    ) -> Result<Box<dyn TwinWriter>, LanceError> {
-        let writer = twin::Writer::create(&self.store, file, schema_version, schema);
-        Ok(Box::new(catch_panic(writer).await?))
-    }
+        async fn check_except_twins(&self) -> Result<TableState, LanceError> {
+            catch_panic(self.check_objects(|key| self.store.name.twin_of(key).is_none())).await
+        }
 
-    async fn read_twin(
-        &self,
-        twin: &Twin,
-        schema: SchemaRef,
-    ) -> Result<Box<dyn TwinReader>, LanceError> {
-        Ok(Box::new(catch_panic(twin::Reader::open(&self.store, twin, schema)).await?))
-    }
+        async fn create_twin(
+            &self,
+            file: FileId,
+            schema_version: SchemaVersion,
+            schema: SchemaRef,
+        ) -> Result<Box<dyn TwinWriter>, LanceError> {
+            let writer = twin::Writer::create(&self.store, file, schema_version, schema);
+            Ok(Box::new(catch_panic(writer).await?) as Box<dyn TwinWriter>)
+        }
 
-    async fn commit(&self, content: TableContent) -> Result<Arc<TableVersion>, LanceError> {
-        let snapshot = catch_panic(self.commit_content(content)).await?;
-        Ok(Arc::clone(snapshot.describe()))
-    }
+        async fn read_twin<'a>(
+            &self,
+            twin: &'a Twin,
+            schema: SchemaRef,
+        ) -> Result<Box<dyn TwinReader>, LanceError> {
+            let reader = catch_panic(twin::Reader::open(&self.store, twin, schema)).await?;
+            Ok(Box::new(reader) as Box<dyn TwinReader>)
+        }
 
-    async fn collect_garbage(&self, retention: &Retention) -> Result<Collected, LanceError> {
-        catch_panic(self.collect(retention)).await
-    }
+        async fn commit(&self, content: TableContent) -> Result<Arc<TableVersion>, LanceError> {
+            let snapshot = catch_panic(self.commit_content(content)).await?;
+            Ok(Arc::clone(snapshot.describe()))
+        }
 
-    async fn delete(&self) -> Result<(), LanceError> {
-        catch_panic(self.delete_all()).await
-    }
+        async fn collect_garbage<'a>(
+            &self,
+            retention: &'a Retention,
+        ) -> Result<Collected, LanceError> {
+            catch_panic(self.collect(retention)).await
+        }
 
-    fn indexes(&self) -> Option<&dyn IndexFiles> {
-        Some(self)
+        async fn delete(&self) -> Result<(), LanceError> {
+            catch_panic(self.delete_all()).await
+        }
     }
-}
+);

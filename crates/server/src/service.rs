@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_server::Lake;
+use alluvium_stdx::boxed_impl;
 use futures::future::{BoxFuture, Shared};
 use futures::stream::{BoxStream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
@@ -29,21 +30,19 @@ pub(crate) fn admitted<T>(request: &Request<T>) -> Result<(Calls, Duration), Sta
     Ok((Calls::new(node), deadline::of(request.metadata())))
 }
 
-type Reply<T> = BoxFuture<'static, Result<Response<T>, Status>>;
+type Changes = BoxStream<'static, Result<v1::ChangeBatch, Status>>;
 
 /// Implements [`Lake`] from a list of RPCs. An RPC passes its request to the method of [`Calls`]
 /// with the same name, or evaluates the expression given after `=`. Those in `streams` return rows.
-///
-/// Each future is boxed in a function of its own. Under the lifetime bounds that `async_trait` adds,
-/// rustc would not reuse its proof that the engine's futures are `Send`.
 macro_rules! lake {
     (
         streams { $($streaming:ident($input:ty) -> $stream:ident;)* }
         $($rpc:ident($request:ty) -> $response:ty $(= |$calls:ident| $body:expr)?;)*
     ) => {
-        #[tonic::async_trait]
-        impl Lake for Service {
+        boxed_impl!(impl Lake for Service {
             type AppendPipelinedStream = pipeline::Results;
+            type FollowChangesStream = Changes;
+            $(type $stream = Messages;)*
 
             async fn append_pipelined(
                 &self,
@@ -52,12 +51,10 @@ macro_rules! lake {
                 Ok(Response::new(pipeline::start(self.gate.clone(), self.shutdown.clone(), request)))
             }
 
-            type FollowChangesStream = BoxStream<'static, Result<v1::ChangeBatch, Status>>;
-
             async fn follow_changes(
                 &self,
                 request: Request<v1::FollowChangesRequest>,
-            ) -> Result<Response<Self::FollowChangesStream>, Status> {
+            ) -> Result<Response<Changes>, Status> {
                 let (limit, (metadata, _, request)) =
                     (deadline::of(request.metadata()), request.into_parts());
                 let feeds = Feeds { gate: self.gate.clone(), shutdown: self.shutdown.clone() };
@@ -65,35 +62,23 @@ macro_rules! lake {
                 Ok(changes.map(|changes| changes.map(change_feed::message).boxed()))
             }
 
-            $(type $stream = Messages;
-
-            async fn $streaming(
+            $(async fn $streaming(
                 &self,
                 request: Request<$input>,
             ) -> Result<Response<Messages>, Status> {
-                fn run(request: Request<$input>) -> Reply<Messages> {
-                    Box::pin(async move {
-                        let (calls, limit) = admitted(&request)?;
-                        let started = calls.$streaming(request.into_inner(), limit);
-                        within(limit, async { answer::messages(started.await?) }).await
-                    })
-                }
-                run(request).await
+                let (calls, limit) = admitted(&request)?;
+                let started = calls.$streaming(request.into_inner(), limit);
+                within(limit, async { answer::messages(started.await?) }).await
             })*
 
             $(async fn $rpc(
                 &self,
                 request: Request<$request>,
             ) -> Result<Response<$response>, Status> {
-                fn run(request: Request<$request>) -> Reply<$response> {
-                    Box::pin(async move {
-                        let (calls, limit) = admitted(&request)?;
-                        within(limit, lake!(@call calls.$rpc(request) $(|$calls| $body)?)).await
-                    })
-                }
-                run(request).await
+                let (calls, limit) = admitted(&request)?;
+                within(limit, lake!(@call calls.$rpc(request) $(|$calls| $body)?)).await
             })*
-        }
+        });
     };
     (@call $admitted:ident.$rpc:ident($request:ident)) => {
         $admitted.$rpc($request.into_inner())

@@ -8,6 +8,7 @@
 //! return only after both file and directory are synced.
 
 pub mod allowance;
+mod boxed;
 pub mod clock;
 pub mod durable;
 pub mod exit;

@@ -6,10 +6,10 @@ use alluvium_materialize::lance::backend::LanceError;
 use alluvium_materialize::lance::index::{
     IndexFiles, IndexedVersion, NewSegment, Segment, VectorForm, is_export_label,
 };
+use alluvium_stdx::boxed_impl;
 use alluvium_types::{IndexMethod, Metric};
 use arrow::array::{Array as _, AsArray as _};
 use arrow::datatypes::{Field, Float32Type, Schema};
-use async_trait::async_trait;
 use lance::Dataset;
 use lance::index::DatasetIndexExt as _;
 use lance::index::vector::VectorIndexParams;
@@ -40,72 +40,76 @@ fn ids(segments: &[Segment]) -> Vec<Uuid> {
     segments.iter().map(|segment| Uuid::from_u128(segment.id)).collect()
 }
 
-#[async_trait]
-impl IndexFiles for Table {
-    fn newest(&self) -> Option<Arc<dyn IndexedVersion>> {
-        Some(self.cached_snapshot()?)
-    }
+boxed_impl!(
+    /// Each change commits a version.
+    impl IndexFiles for Table {
+        fn newest(&self) -> Option<Arc<dyn IndexedVersion>> {
+            Some(self.cached_snapshot()?)
+        }
 
-    async fn build(
-        &self,
-        new: &NewSegment,
-        replaced: &[Segment],
-        now_ms: u64,
-    ) -> Result<bool, LanceError> {
-        catch_panic(async {
-            let gone = || invalid(format!("data file {} has no twin", new.file));
-            let snapshot = self.cached_snapshot().ok_or_else(gone)?;
-            let fragment = snapshot.fragment_of(new.file).ok_or_else(gone)?;
-            let _protected = self.protect_index_builds();
-            let mut dataset = snapshot.all_rows_of(|it| it.id == u64::from(fragment)).await?;
-            let built = match &new.method {
-                IndexMethod::Fts { language } if is_export_label(&new.label) => {
-                    let params = standard_params(language)?;
-                    write_segment(&mut dataset, new, IndexType::Inverted, &params).await?
-                }
-                IndexMethod::Fts { language } => {
-                    let (mut analyzer, params) =
-                        (Analyzer::new(language)?, segment_params(language)?);
-                    let normalize = Box::new(move |text: &str| analyzer.normalize(text));
-                    text::build((&dataset, fragment), new, params, normalize).await?
-                }
-                IndexMethod::Gin { language } => {
-                    gin::build((&dataset, fragment), new, language.as_deref()).await?
-                }
-                IndexMethod::Unused { .. } => return Ok(false),
-                IndexMethod::BTree => {
-                    let params = ScalarIndexParams::default();
-                    write_segment(&mut dataset, new, IndexType::BTree, &params).await?
-                }
-                IndexMethod::Hnsw { metric, .. } | IndexMethod::IvfPq { metric, .. } => {
-                    let Some(params) = vector_params(&snapshot, new, *metric).await? else {
-                        return Ok(false);
-                    };
-                    write_segment(&mut dataset, new, IndexType::Vector, &params).await?
-                }
-            };
-            self.commit_indexes(&snapshot, vec![built], &ids(replaced), now_ms).await?;
-            Ok(true)
-        })
-        .await
-    }
+        async fn build<'a, 'b>(
+            &self,
+            new: &'a NewSegment,
+            replaced: &'b [Segment],
+            now_ms: u64,
+        ) -> Result<bool, LanceError> {
+            catch_panic(async {
+                let gone = || invalid(format!("data file {} has no twin", new.file));
+                let snapshot = self.cached_snapshot().ok_or_else(gone)?;
+                let fragment = snapshot.fragment_of(new.file).ok_or_else(gone)?;
+                let _protected = self.protect_index_builds();
+                let mut dataset = snapshot.all_rows_of(|it| it.id == u64::from(fragment)).await?;
+                let built = match &new.method {
+                    IndexMethod::Fts { language } if is_export_label(&new.label) => {
+                        let params = standard_params(language)?;
+                        write_segment(&mut dataset, new, IndexType::Inverted, &params).await?
+                    }
+                    IndexMethod::Fts { language } => {
+                        let (mut analyzer, params) =
+                            (Analyzer::new(language)?, segment_params(language)?);
+                        let normalize = Box::new(move |text: &str| analyzer.normalize(text));
+                        text::build((&dataset, fragment), new, params, normalize).await?
+                    }
+                    IndexMethod::Gin { language } => {
+                        gin::build((&dataset, fragment), new, language.as_deref()).await?
+                    }
+                    IndexMethod::Unused { .. } => return Ok(false),
+                    IndexMethod::BTree => {
+                        let params = ScalarIndexParams::default();
+                        write_segment(&mut dataset, new, IndexType::BTree, &params).await?
+                    }
+                    IndexMethod::Hnsw { metric, .. } | IndexMethod::IvfPq { metric, .. } => {
+                        let Some(params) = vector_params(&snapshot, new, *metric).await? else {
+                            return Ok(false);
+                        };
+                        write_segment(&mut dataset, new, IndexType::Vector, &params).await?
+                    }
+                };
+                self.commit_indexes(&snapshot, vec![built], &ids(replaced), now_ms).await?;
+                Ok(true)
+            })
+            .await
+        }
 
-    async fn accept(
-        &self,
-        segment: &Segment,
-        replaced: &[Segment],
-        now_ms: u64,
-    ) -> Result<(), LanceError> {
-        let Some(snapshot) = self.cached_snapshot() else { return Ok(()) };
-        let effort = segment.effort.map(|effort| (Uuid::from_u128(segment.id), effort));
-        self.commit_segments(&snapshot, Vec::new(), &ids(replaced), effort, now_ms).await.map(drop)
-    }
+        async fn accept<'a, 'b>(
+            &self,
+            segment: &'a Segment,
+            replaced: &'b [Segment],
+            now_ms: u64,
+        ) -> Result<(), LanceError> {
+            let Some(snapshot) = self.cached_snapshot() else { return Ok(()) };
+            let effort = segment.effort.map(|effort| (Uuid::from_u128(segment.id), effort));
+            self.commit_segments(&snapshot, Vec::new(), &ids(replaced), effort, now_ms)
+                .await
+                .map(drop)
+        }
 
-    async fn remove(&self, segments: &[Segment], now_ms: u64) -> Result<(), LanceError> {
-        let Some(snapshot) = self.cached_snapshot() else { return Ok(()) };
-        self.commit_indexes(&snapshot, Vec::new(), &ids(segments), now_ms).await.map(drop)
+        async fn remove<'a>(&self, segments: &'a [Segment], now_ms: u64) -> Result<(), LanceError> {
+            let Some(snapshot) = self.cached_snapshot() else { return Ok(()) };
+            self.commit_indexes(&snapshot, Vec::new(), &ids(segments), now_ms).await.map(drop)
+        }
     }
-}
+);
 
 async fn write_segment(
     dataset: &mut Dataset,
