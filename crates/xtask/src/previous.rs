@@ -17,6 +17,7 @@ mod shared_dependencies;
 /// The releases, which every later one must be able to upgrade from.
 const FIRST_RELEASE: &str = "63615a1";
 const SECOND_RELEASE: &str = "356b83f5";
+const THIRD_RELEASE: &str = "9db9ac46";
 /// The unity build of RocksDB, which the first release lacks, and what it needs in the manifest.
 const ROCKSDB_SCRIPT: &str = "crates/metastore/build.rs";
 const ROCKSDB_DEPENDENCIES: &str = r#"
@@ -46,6 +47,7 @@ workspace = true
 pub(crate) fn released() -> Result<PathBuf> {
     build_first_release()?;
     build_second_release()?;
+    build_third_release()?;
     kept("")
 }
 
@@ -74,6 +76,14 @@ fn build_second_release() -> Result<()> {
     build_release(&tree, SECOND_RELEASE, &["--example=api"])
         .with_context(|| format!("build {SECOND_RELEASE}, and {API_PROGRAMS} against it"))?;
     fs::write(&stamp, content).with_context(|| format!("write {}", stamp.display()))
+}
+
+fn build_third_release() -> Result<()> {
+    if kept_binary(THIRD_RELEASE)?.exists() {
+        return Ok(());
+    }
+    build_release(&Worktree::of_release(THIRD_RELEASE)?, THIRD_RELEASE, &[])
+        .with_context(|| format!("build {THIRD_RELEASE}"))
 }
 
 /// Builds a release's binary and `targets` in our target directory, with our flags, profiles and

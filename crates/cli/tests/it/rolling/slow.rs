@@ -123,6 +123,32 @@ fn use_features_of_format_13(cluster: &Cluster, round: usize) {
     }
 }
 
+/// Also uses constraints, sequences and changes of a type and a key.
+fn use_features_of_format_14(cluster: &Cluster, round: usize) {
+    use_features_of_format_13(cluster, round);
+    let table = format!("sales.lines_{round}");
+    let steps = [
+        format!("CREATE TABLE {table} (id SERIAL, n INT CHECK (0 < n), code TEXT UNIQUE)"),
+        format!("INSERT INTO {table} (n, code) VALUES (1, 'a'), (2, 'b')"),
+        format!("ALTER TABLE {table} ADD PRIMARY KEY (id)"),
+        format!("ALTER TABLE {table} ALTER n TYPE BIGINT USING n * 10"),
+        format!("DELETE FROM {table} WHERE id = 1"),
+    ];
+    for (step, statement) in steps.iter().enumerate() {
+        cluster.run((round + step) % SERVERS, &["sql", statement]).ok();
+    }
+    let query = format!("SELECT * FROM {table}");
+    for member in 0..SERVERS {
+        for (values, word) in [("(0, 'c')", "check"), ("(1, 'b')", "unique")] {
+            let insert = format!("INSERT INTO {table} (n, code) VALUES {values}");
+            let refused = cluster.run(member, &["sql", &insert]);
+            assert!(refused.code != Some(0) && refused.err.contains(word), "{}", refused.err);
+        }
+        let rows = cluster.run(member, &["sql", &query]).json()["rows"].clone();
+        assert_eq!(rows, json!([{"id": 2, "n": 20, "code": "b"}]), "member {member}");
+    }
+}
+
 /// The member is first an older one, then a newer one in an older cluster.
 fn load_with_rejects(cluster: &Cluster, round: usize) {
     let (file, table) = (cluster.root.path().join("rows.csv"), format!("loaded_{round}"));
@@ -196,6 +222,22 @@ async fn an_upgrade_from_the_second_release_under_load_fails_no_call() {
         setup: Some("CREATE SCHEMA sales; CREATE BRANCH draft"),
         use_features: use_features_of_format_13,
         newer: (&["sql", "CREATE SCHEMA on_branch", "--branch", "draft"], 14),
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upgrade_from_the_third_release_under_load_fails_no_call() {
+    check_upgrade(&Release {
+        commit: "9db9ac46",
+        format: 14,
+        starves_file_jobs: false,
+        setup: Some(
+            "CREATE SCHEMA sales; CREATE TABLE sales.items (id INT); \
+             CREATE INDEX ids ON accounts (id); CREATE INDEX items ON sales.items (id)",
+        ),
+        use_features: use_features_of_format_14,
+        newer: (&["sql", "CREATE INDEX ids ON sales.items (id)"], 15),
     })
     .await;
 }
