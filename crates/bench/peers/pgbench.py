@@ -10,7 +10,7 @@ from servers import GIVEN, SCRATCH, Servers, postgres_programs, run, sql, wait_u
 ROWS, NODES = int(GIVEN["rows"]), int(GIVEN["nodes"])
 ROWS_PER_WARM_UP = 400
 
-TABLE = "CREATE TABLE accounts (id {} PRIMARY KEY, balance bigint, note text)"
+TABLE = "CREATE TABLE accounts (id {} PRIMARY KEY {}, balance bigint, note text)"
 FILL = f"INSERT INTO accounts SELECT n, 0, 'account ' || n FROM generate_series(1, {ROWS}) AS s(n)"
 ANY_ID = f"\\set id random(1, {ROWS})\n"
 SCRIPTS = {
@@ -58,7 +58,8 @@ def main() -> None:
     (SCRATCH / "script.sql").write_text(SCRIPTS[script])
     with Servers() as servers:
         url, settle = {"alluvium": start_alluvium, "postgres": start_postgres}[sys.argv[1]](servers)
-        sql(url, TABLE.format("bigserial" if script == "insert-serial" else "bigint"))
+        key_type = "bigserial" if script == "insert-serial" else "bigint"
+        sql(url, TABLE.format(key_type, "ENFORCED" if sys.argv[1] == "alluvium" else ""))
         if not script.startswith("insert"):
             sql(url, FILL)
             settle()

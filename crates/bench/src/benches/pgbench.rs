@@ -76,8 +76,8 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
              one for each 400 rows. \
              Each run has new servers with default settings, except that Alluvium's result \
              cache is off. SELECT and UPDATE name a random key of {rows} rows, which were compacted \
-             or vacuumed first. INSERT adds a row of 256 bytes to an empty table; PostgreSQL \
-             enforces its primary key, and Alluvium does not. With three nodes, PostgreSQL waits \
+             or vacuumed first. INSERT adds a row of 256 bytes to an empty table. Both \
+             enforce the primary key. With three nodes, PostgreSQL waits \
              for one of two standbys. Failed statements are serialization failures, and are not in \
              the rate. The stored writes must equal the acknowledged ones. Peak memory is that of \
              the largest node; for PostgreSQL, of its postmaster only."
