@@ -347,6 +347,13 @@ async fn interleave(seed: usize, copies: i64) {
     trial.node.shutdown().await.expect("stops");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn interleaved_transactions_are_isolated() {
+    for seed in 18..20 {
+        Box::pin(interleave(seed, 1)).await;
+    }
+}
+
 mod slow {
     #[tokio::test(flavor = "multi_thread")]
     async fn interleaved_small_writes_are_isolated() {
