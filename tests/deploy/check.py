@@ -9,7 +9,6 @@ which the first node loses its disk and must not bootstrap again.
 import re
 import shlex
 import shutil
-import socket
 import ssl
 import subprocess
 import sys
@@ -18,8 +17,11 @@ import time
 import urllib.request
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parent.with_name("import")))
+
 import kubernetes_validate
 import yaml
+from ports import free_port
 
 FILES = Path(__file__).resolve().parents[2] / "docs/operations/deploy"
 KUBERNETES = "1.37"
@@ -27,9 +29,7 @@ BINARY = str(Path(sys.argv[1]).resolve())
 
 
 def free_address():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{probe.getsockname()[1]}"
+    return f"127.0.0.1:{free_port()}"
 
 
 def container_args(name, kind):

@@ -4,11 +4,11 @@ import re
 from contextlib import ExitStack
 from pathlib import Path
 
-from servers import Alluvium, _free_port
+from servers import Alluvium, free_port
 
 
 def member_flags():
-    return ("--peer", f"127.0.0.1:{_free_port()}", "--distributed=on")
+    return ("--peer", f"127.0.0.1:{free_port()}", "--distributed=on")
 
 
 class Cluster(Alluvium):

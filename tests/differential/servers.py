@@ -6,15 +6,18 @@ import os
 import pwd
 import select
 import signal
-import socket
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parent.with_name("import")))
+
 import differences
 import psycopg
+from ports import free_port
 from results import Result
 
 # Further variables of each Alluvium server.
@@ -124,7 +127,7 @@ class Postgres(Server):
             options |= {"stdout": log, "stderr": log}
             if subprocess.run(create, check=False, **options).returncode != 0:
                 raise self.start_failure()
-            port = _free_port()
+            port = free_port()
             settings = ["listen_addresses=127.0.0.1", f"port={port}", "unix_socket_directories="]
             settings += ["TimeZone=UTC", "fsync=off", "jit=off", "log_min_messages=fatal"]
             command = [initdb.with_name("postgres"), "-D", "data", *(f"--{s}" for s in settings)]
@@ -184,9 +187,3 @@ class Alluvium(Server):
         body, headers = json.dumps(document).encode(), {"Content-Type": "application/json"}
         request = urllib.request.Request(self.url + path, body, headers)
         self.http.open(request, timeout=STATEMENT_TIMEOUT_SECONDS).close()
-
-
-def _free_port() -> int:
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return listener.getsockname()[1]

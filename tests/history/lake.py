@@ -14,6 +14,7 @@ sys.path.append(str(Path(__file__).parent.with_name("import")))
 
 import psycopg
 from model import MAIN, User
+from ports import free_port
 from servers import WAIT_SECONDS, Process
 
 # Further variables of each server.
@@ -62,7 +63,7 @@ class Node(Process):
         self.data = self.directory / "data"
         self.bucket = self.data / "buckets" / "local"
         self.options["env"] |= {"HOME": str(self.directory), "USER": "tester"} | SERVER_ENV
-        self.peer, self.log_start = "127.0.0.1:0" if peer else None, 0
+        self.peer, self.log_start = f"127.0.0.1:{free_port()}" if peer else None, 0
         self.http: http.client.HTTPConnection | None = None
         self.sessions: dict[tuple, psycopg.Connection] = {}
 

@@ -5,7 +5,6 @@ import os
 import pwd
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 import time
@@ -13,16 +12,11 @@ from pathlib import Path
 
 import psycopg
 import pymysql
+from ports import free_port
 
 WAIT_SECONDS = 120
 # It has the characters that end the parts of a URL.
 PASSWORD = "p@ss:w/rd?" + os.urandom(8).hex()
-
-
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
 
 
 def wait_for(get, expected=True):
