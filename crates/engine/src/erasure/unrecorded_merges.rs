@@ -143,8 +143,8 @@ impl Eraser {
         }
         let Member { table, is_later, .. } = members[holder];
         Err(table.refusal(&format!(
-            "it has rows from before the values of {} or of a former key may have been changed \
-             together with their type, by a merge at index {at}; {}",
+            "the values of {} or of a former key may have been changed together with their type \
+             by a merge at index {at}, and the table has rows from before that; {}",
             listed(&keyed),
             table.remedy(!is_later)
         )))
