@@ -22,6 +22,7 @@ ON_MAIN = {table: SHIFT.format(new) for table, new in EXPIRED.items()} | {
     "two": f"""DELETE FROM @_old; ALTER TABLE @ ALTER id TYPE INT USING {SWAP},
         ALTER note TYPE TEXT USING upper(note)""",
     "widened": f"{WIDEN}; UPDATE @ SET note = 'BO' WHERE id = 2",
+    "noted": "ALTER TABLE @ ALTER note TYPE TEXT USING upper(note)",
     "rekeyed": f"DROP TABLE @_old PURGE; {UPPER}; {PLAIN_SHIFT}; {REKEY}",
 }
 ON_BRANCH = {
@@ -34,6 +35,13 @@ ON_BRANCH = {
     "early_rekeyed": PLAIN_SHIFT,
     "early_purged": PLAIN_SHIFT,
     "early_restored": PLAIN_SHIFT,
+    "early_partial": f"ALTER TABLE @ ALTER id TYPE INT USING {SWAP}",
+    "early_orphaned": f"ALTER TABLE @ ALTER id TYPE INT USING {SWAP}",
+    "early_undone": f"ALTER TABLE @ ALTER id TYPE INT USING {SWAP}",
+    "early_reused": "DELETE FROM @ WHERE id = 5; ALTER TABLE @ ALTER id TYPE INT USING id * 3",
+    "early_twins": "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; UPDATE @ SET n = id",
+    "early_edited": f"ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; {UPPER}",
+    "early_limited": f"ALTER TABLE @ ADD CHECK (0 < id); {UPPER}",
     "abandoned": "ALTER TABLE @ ADD n INT",
     "early_updated": f"{UPPER}; ALTER TABLE @ ADD n INT",
     "early_filled": "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; UPDATE @ SET n = id",
@@ -41,11 +49,16 @@ ON_BRANCH = {
     "late_same": SHIFT.format("INT"),
     "late_widened": WIDEN,
 }
+BEFORE_BRANCH = {
+    "early_reused": "INSERT INTO @ VALUES (3, 'dee'); DELETE FROM @ WHERE id = 3",
+    "early_twins": "UPDATE @ SET note = 'twin' WHERE id < 3",
+    "abandoned": "INSERT INTO @ VALUES (6, 'cy'); INSERT INTO @_old VALUES (6, 'cy')",
+}
 
 
 def change_on_branch(lake, branch, tables):
     for table in tables:
-        lake.run(CLONED.replace("@", table))
+        lake.run(f"{CLONED}; {BEFORE_BRANCH.get(table, 'SELECT 1')}".replace("@", table))
     lake.run(f"CREATE BRANCH {branch}")
     for table in tables:
         for statement in ON_BRANCH[table].replace("@", table).split(";"):
@@ -58,6 +71,8 @@ def change_at_format_14(lake):
     lake.run("MERGE BRANCH early; DROP BRANCH IF EXISTS early")
     lake.run("""
         DROP TABLE early_restored_old PURGE; CREATE TABLE merged CLONE early_restored;
+        DROP TABLE early_undone_old PURGE; CREATE TABLE not_undone CLONE early_undone;
+        RESTORE TABLE early_undone TO TAG unmerged;
         RESTORE TABLE early_restored TO TAG unmerged; DROP TAG unmerged""")
     change_on_branch(lake, "abandoned", ["abandoned"])
     lake.run("DROP BRANCH abandoned")
@@ -79,10 +94,12 @@ def lake():
         lake = Lake(node)
         change_at_format_14(lake)
         assert node.cli("status")["cluster_format"] == 14
-        with member(3):
+        with member(3, "--assume-stable-keys") as third:
             wait_for(lambda: node.cli("status")["cluster_format"] > 14)
             lake.run("MERGE BRANCH late; DROP BRANCH IF EXISTS late")
+            lake.assuming = Lake(third)
             yield lake
+            lake.assuming.db.close()
         lake.db.close()
 
 
@@ -141,11 +158,51 @@ def test_a_restored_table_has_the_earlier_rows_again(lake):
     assert "by a merge" in lake.server.failure("erase", "merged", "--key", "2")
 
 
-def test_a_dropped_branch_is_no_obstacle(lake):
+def test_it_is_one_after_the_moved_rows_were_rewritten(lake):
+    for table in "early_partial", "early_orphaned", "not_undone":
+        lake.run(f"UPDATE {table} SET note = upper(note) WHERE id < 3")
+    forget_history(lake, "early_partial", "early_orphaned", "early_undone", "not_undone")
+    lake.run("""
+        CREATE TABLE step CLONE early_orphaned; CREATE TABLE orphan CLONE step;
+        DROP TABLE step PURGE; DROP TABLE early_orphaned PURGE""")
+    for table in "early_partial", "early_partial_old", "orphan", "not_undone":
+        assert "by a merge" in lake.server.failure("erase", table, "--key", "2")
+    lake.erase("early_partial", "5")
+    assert lake.rows("early_partial") == [(1, "BO"), (2, "ANN")]
+    assert lake.rows("early_partial_old") == [(1, "ann"), (2, "bo")]
+
+
+def test_a_deleted_row_of_the_same_key_does_not_hide_it(lake):
+    assert "by a merge" in lake.server.failure("erase", "early_reused", "--key", "3")
+
+
+def test_rows_that_outlasted_a_branch_are_no_obstacle(lake):
     lake.run("UPDATE abandoned SET note = 'later' WHERE id = 2")
+    lake.erase("abandoned", "1")
     forget_history(lake, "abandoned")
-    lake.erase("abandoned", "2")
-    assert lake.rows("abandoned") == lake.rows("abandoned_old") == [(1, "ann"), (5, "cy")]
+    lake.erase("abandoned", "6")
+    # This row looks like one that a merge moved and an update then rewrote.
+    assert "--assume-stable-keys" in lake.server.failure("erase", "abandoned", "--key", "2")
+    lake.assuming.erase("abandoned", "2")
+    assert lake.rows("abandoned") == lake.rows("abandoned_old") == [(5, "cy")]
+
+
+def test_equal_rows_can_be_erased_together(lake):
+    assert "by a merge" in lake.server.failure("erase", "early_twins", "--key", "1")
+    lake.server.cli("erase", "early_twins", "--key", "1", "--key", "2")
+    assert [row[0] for row in lake.rows("early_twins") + lake.rows("early_twins_old")] == [5, 5]
+
+
+@pytest.mark.parametrize("table", ["early_edited", "early_limited", "noted"])
+def test_an_operator_can_state_that_no_key_was_computed(lake, table):
+    assert "--assume-stable-keys" in lake.server.failure("erase", table, "--key", "2")
+    lake.assuming.erase(table, "2")
+    assert [row[0] for row in lake.rows(table) + lake.rows(f"{table}_old")] == [1, 5, 1, 5]
+
+
+def test_that_does_not_cover_a_recorded_conversion(lake):
+    lake.run(f"{CLONED}; {PLAIN_SHIFT}".replace("@", "recorded"))
+    assert "changed together" in lake.assuming.server.failure("erase", "recorded", "--key", "2")
 
 
 @pytest.mark.parametrize("table", ["early_updated", "early_filled"])

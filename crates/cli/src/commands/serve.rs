@@ -70,6 +70,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         oidc.iter().for_each(|oidc| node.trust_issuer(Arc::clone(oidc)));
         announcer.accept_token(&node).await?;
         storage.apply(&node).await?;
+        node.set_assume_stable_keys(arguments.assume_stable_keys);
         node.set_distribution(Distribution::named(&arguments.distributed).unwrap_or_default());
         if let Some((place, every, keep)) = backups.clone() {
             node.schedule_backups_keeping(place, every, keep)?;

@@ -134,9 +134,13 @@ impl Eraser {
         // An entry that records one computed column records all of them.
         let is_recorded =
             |it: &Conversion<'_>| table.computed.iter().any(|own| own.at == it.after.since);
-        for conversion in Conversion::all(table).into_iter().filter(|it| !is_recorded(it)) {
-            if conversion.may_rewrite() {
-                Box::pin(self.check_conversion(&conversion, request)).await?;
+        let since = recorded_since(self.cx.view())?;
+        for conversion in Conversion::all(table).iter().filter(|it| !is_recorded(it)) {
+            let check = Box::pin(self.check_conversion(conversion, request));
+            match (conversion.may_rewrite(), conversion.after.since < since) {
+                (true, true) => self.unless_assumed(check).await?,
+                (true, false) => check.await?,
+                (false, _) => {}
             }
         }
         Ok(())

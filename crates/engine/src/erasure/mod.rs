@@ -66,6 +66,8 @@ pub(crate) struct Eraser {
     pub(crate) collector: Arc<GarbageCollector>,
     pub(crate) truncator: Arc<LogTruncator>,
     pub(crate) progress: Arc<Progress>,
+    /// See [`crate::Node::set_assume_stable_keys`].
+    pub(crate) assumes_stable_keys: bool,
     pub(crate) runner: JobRunner,
     pub(crate) proposer: Proposer,
     pub(crate) inventory: Arc<FileInventory>,

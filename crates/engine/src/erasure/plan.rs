@@ -13,7 +13,6 @@ use super::computed_keys::check_computed_key;
 use super::request::Request;
 use super::scope::{self, Covered, UsedKey, refusal};
 use super::stored_rows::{Source, may_have};
-use super::unrecorded_merges;
 use crate::authentication::secrets::random_bytes;
 use crate::error::Error;
 use crate::log::targets::Target;
@@ -111,12 +110,9 @@ impl Eraser {
         let keys = UsedKey::all(&targets);
         for &key in &keys {
             check_computed_key(family, key, named.record.dataset)?;
-            Box::pin(self.check_unrecorded(family, (key, request), named.record.dataset)).await?;
         }
-        for branch in unrecorded_merges::suspects(self.cx.view(), family)? {
-            self.inventory.await_all_files(self.cx.applied(), false).await?;
-            Box::pin(self.check_merge(family, &branch, (&keys, request))).await?;
-        }
+        let check = self.check_unrecorded(family, (&keys, request), named.record.dataset);
+        self.unless_assumed(Box::pin(check)).await?;
         Box::pin(self.check_filled(family, request)).await?;
         Ok(targets)
     }

@@ -4,13 +4,17 @@
 use std::collections::BTreeSet;
 
 use alluvium_state_machine::catalog::recorded_since;
-use alluvium_types::{DatasetKey, LogIndex, Schema};
+use alluvium_types::{DatasetKey, LogIndex, Rejection, Schema};
 
 use super::Eraser;
 use super::changed_values::{Conversion, Row, SAMPLED_ROWS_MAX, Side};
 use super::request::Request;
 use super::scope::{Covered, UsedKey};
+use super::unrecorded_merges::suspects;
 use crate::error::Error;
+
+const HINT: &str = "; if no type change below cluster format 15 computed a key, erase through a \
+    server that has --assume-stable-keys";
 
 impl Conversion<'_> {
     /// Returns whether its table was cloned with it, so that its index is that of the clone.
@@ -35,8 +39,39 @@ impl Conversion<'_> {
 }
 
 impl Eraser {
-    /// Checks one key of a family. The request has keys of the table `named`.
+    /// Runs a check for an unrecorded conversion, unless the operator has ruled those out.
+    pub(super) async fn unless_assumed(
+        &self,
+        check: impl Future<Output = Result<(), Error>>,
+    ) -> Result<(), Error> {
+        if self.assumes_stable_keys {
+            return Ok(());
+        }
+        let mut result = check.await;
+        if let Err(Error::Rejected(Rejection::Illegal { reason, .. })) = &mut result {
+            reason.push_str(HINT);
+        }
+        result
+    }
+
+    /// Checks the conversions and merges of a family. The request has keys of the table `named`.
     pub(super) async fn check_unrecorded(
+        &self,
+        family: &[Covered],
+        (keys, request): (&[UsedKey<'_>], &Request),
+        named: DatasetKey,
+    ) -> Result<(), Error> {
+        for &key in keys {
+            Box::pin(self.check_relatives(family, (key, request), named)).await?;
+        }
+        for branch in suspects(self.cx.view(), family)? {
+            self.inventory.await_all_files(self.cx.applied(), false).await?;
+            Box::pin(self.check_merge(family, &branch, (keys, request))).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_relatives(
         &self,
         family: &[Covered],
         (key, request): (UsedKey<'_>, &Request),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alluvium_state_machine::View;
 use alluvium_state_machine::catalog::{self, FormerBranchTable, SchemaEntry};
 use alluvium_state_machine::record::FileState;
-use alluvium_types::{KeyBlock, LogIndex, Schema};
+use alluvium_types::{DatasetKey, KeyBlock, LogIndex, Schema};
 
 use super::Eraser;
 use super::changed_values::{Row, Side, common_columns};
@@ -47,8 +47,8 @@ struct Member<'a> {
     table: &'a Covered,
     /// Whether it is the table that the branch may have been merged into, or a later clone of that.
     is_later: bool,
-    /// Whether an ancestor is purged, so that only its rows can show that.
-    is_orphan: bool,
+    /// Its purged ancestor, if it has one. Then only its rows can show that.
+    purged: Option<DatasetKey>,
     /// What the entry removed from it, if it still has those rows.
     removed: Option<Removed>,
 }
@@ -73,7 +73,7 @@ impl<'a> Member<'a> {
                 Some(clone) if at <= clone.at => ancestor = clone.source,
                 None if ancestor != table.history.root => break,
                 // The same merge may have written to it too.
-                _ => return Ok(Self { table, is_later: false, is_orphan: false, removed: None }),
+                _ => return Ok(Self { table, is_later: false, purged: None, removed: None }),
             }
         }
         let read_at = at.max(table.record.floor);
@@ -91,8 +91,8 @@ impl<'a> Member<'a> {
             (false, false) if is_requested => Some(Removed::Keys(keys)),
             (_, _) => Some(Removed::Unknown),
         };
-        let is_orphan = ancestor != branch.source;
-        Ok(Self { table, is_later: !is_orphan || removed.is_some(), is_orphan, removed })
+        let purged = (ancestor != branch.source).then_some(ancestor);
+        Ok(Self { table, is_later: purged.is_none() || removed.is_some(), purged, removed })
     }
 
     fn may_have_removed(&self, key: &[u8]) -> bool {
@@ -117,8 +117,19 @@ enum Written {
 struct Versions {
     before: BTreeSet<u128>,
     after: BTreeSet<u128>,
+    /// Those that the merge wrote.
+    merged: BTreeSet<u128>,
     /// Whether the key may have had a row when the branch ended.
     has_existed: bool,
+    /// Whether a later table has an older row of it, which no merge has removed.
+    has_outlasted: bool,
+}
+
+impl Versions {
+    /// Returns those that it has had on both sides.
+    fn kept(&self) -> impl Iterator<Item = &u128> {
+        self.before.intersection(if self.merged.is_empty() { &self.after } else { &self.merged })
+    }
 }
 
 impl Eraser {
@@ -160,30 +171,33 @@ impl Eraser {
         let has_rows = |it: &Member<'_>| !it.table.sources.is_empty();
         let has_history = members.iter().any(|it| it.is_later && it.table.record.floor < at);
         let own = members.iter().position(|it| it.removed.is_some());
-        if own.is_some() || has_history || members.iter().filter(|it| has_rows(it)).count() < 2 {
+        // The descendants of a purged table are all on its side.
+        let lineage = |it: &Member<'_>| it.purged.unwrap_or(it.table.record.dataset);
+        let lineages = BTreeSet::from_iter(members.iter().filter(|it| has_rows(it)).map(lineage));
+        if own.is_some() || has_history || lineages.len() < 2 {
             return Ok(own);
         }
         let (none, mut found) = (Schema { fields: vec![], key_columns: vec![] }, Vec::new());
-        for member in members.iter_mut().filter(|it| it.is_later || it.is_orphan) {
+        for member in members.iter_mut().filter(|it| it.is_later || it.purged.is_some()) {
             let mut times = BTreeSet::new();
             let mut add = |_, written| _ = times.insert(written);
             self.read_written(member.table, (at, &none), request, &mut add).await?;
             member.is_later |= times.contains(&Written::At);
-            found.extend(member.is_later.then_some((member, times)));
+            found.extend(times.first().map(|oldest| (member, *oldest)));
         }
-        let is_merge = found.iter().any(|it| it.1.contains(&Written::At));
-        let oldest = found.iter().filter_map(|it| it.1.first().copied()).min();
-        for (member, times) in found {
+        if found.is_empty() {
+            return Ok(None);
+        }
+        if found.iter().any(|(it, oldest)| it.is_later && *oldest < Written::After) {
             // A restore may have brought the earlier rows back.
-            member.is_later = !is_merge || times.first() != Some(&Written::After);
+            found.into_iter().for_each(|(it, oldest)| it.is_later &= oldest < Written::After);
         }
-        // A dropped branch leaves the same records. Then older rows remain, and none has its index.
-        let may_be_merge = is_merge || oldest == Some(Written::After);
-        Ok(members.iter().position(|it| !it.is_later && has_rows(it)).filter(|_| may_be_merge))
+        // A dropped branch cannot be told from a merge whose rows were all rewritten since.
+        Ok(members.iter().position(|it| !it.is_later && has_rows(it)))
     }
 
-    /// Returns whether each requested key has had the same other columns on both sides, and no row
-    /// that may have taken its place has had them too.
+    /// Returns whether the row of each requested key has outlasted the merge, or has had other
+    /// columns on both sides that no row that may have taken its place has had too.
     async fn keeps_rows(
         &self,
         members: &[Member<'_>],
@@ -199,32 +213,32 @@ impl Eraser {
                 let is_after = member.is_later && !(is_before && member.may_have_removed(&key));
                 let versions = keys.entry(key).or_default();
                 versions.has_existed |= written != Written::After || !has_history;
+                versions.has_outlasted |= is_before && is_after;
                 versions.before.extend(is_before.then_some(row.rest));
                 versions.after.extend(is_after.then_some(row.rest));
+                versions.merged.extend((is_after && written == Written::At).then_some(row.rest));
             };
             self.read_written(member.table, view, request, &mut add).await?;
         }
-        keys.retain(|_, it| it.has_existed);
-        let mut owners = BTreeMap::new();
-        for (key, it) in &keys {
-            owners.extend(it.before.intersection(&it.after).map(|rest| (*rest, key)));
-        }
+        keys.retain(|_, it| it.has_existed && !(it.has_outlasted && it.merged.is_empty()));
+        let mut distinct = BTreeSet::from_iter(keys.values().flat_map(Versions::kept).copied());
         for member in members {
             let mut discard = |row: Row, written| {
-                let key = row.key.unwrap_or_default();
                 let may_have_moved = match (member.is_later, written) {
-                    (true, Written::Before) => member.may_have_removed(&key),
+                    (true, Written::Before) => {
+                        member.may_have_removed(&row.key.unwrap_or_default())
+                    }
                     (true, Written::At) => true,
                     (true, Written::After) => false,
                     (false, _) => !has_history,
                 };
-                if may_have_moved && owners.get(&row.rest).is_some_and(|it| **it != key) {
-                    owners.remove(&row.rest);
+                if may_have_moved && !row.is_erased {
+                    distinct.remove(&row.rest);
                 }
             };
             self.read_written(member.table, view, request, &mut discard).await?;
         }
-        Ok(BTreeSet::from_iter(owners.into_values()).len() == keys.len())
+        Ok(keys.values().all(|it| it.kept().any(|rest| distinct.contains(rest))))
     }
 
     async fn read_written(

@@ -1,6 +1,7 @@
 //! Erasure.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use alluvium_types::LogIndex;
 
@@ -24,6 +25,7 @@ impl Node {
             collector: Arc::clone(&replica.collector),
             truncator: Arc::clone(&replica.truncator),
             progress: Arc::clone(&self.parts.erasures),
+            assumes_stable_keys: self.parts.assumes_stable_keys.load(Ordering::Relaxed),
             runner: replica.runner.clone(),
             proposer,
             inventory,
@@ -45,6 +47,13 @@ impl Node {
         keys: TombstoneKeys,
     ) -> Result<Erasure, Error> {
         Box::pin(self.eraser().begin(caller, name, keys)).await
+    }
+
+    /// Sets whether erasures through this node assume that no type change below cluster format 15
+    /// computed the values of a key. Those entries do not record it, so by default an erasure is
+    /// refused if one may have. A false assumption can erase the wrong rows.
+    pub fn set_assume_stable_keys(&self, is_on: bool) {
+        self.parts.assumes_stable_keys.store(is_on, Ordering::Relaxed);
     }
 
     /// Returns the claim on a result that a client may read later. Without a query, an erasure in

@@ -99,6 +99,7 @@ struct Parts {
     key_locks: Arc<KeyLocks>,
     held: Arc<HeldResults>,
     erasures: Arc<crate::erasure::progress::Progress>,
+    assumes_stable_keys: AtomicBool,
     effects: Arc<SharedEffects>,
     metrics: Arc<metrics::CommandMetrics>,
     request_log: Arc<RequestLog>,

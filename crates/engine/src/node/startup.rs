@@ -267,6 +267,7 @@ impl Parts {
             key_locks: Arc::default(),
             held: Arc::default(),
             erasures: Arc::default(),
+            assumes_stable_keys: AtomicBool::new(false),
             awaits_dialect: AtomicBool::new(false),
             awaits_admin: AtomicBool::new(false),
             drop_grace_ms: crate::tables::drops::DROP_GRACE_MS.into(),
