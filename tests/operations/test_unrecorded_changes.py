@@ -38,6 +38,10 @@ ON_BRANCH = {
     "early_partial": f"ALTER TABLE @ ALTER id TYPE INT USING {SWAP}",
     "early_orphaned": f"ALTER TABLE @ ALTER id TYPE INT USING {SWAP}",
     "early_undone": f"ALTER TABLE @ ALTER id TYPE INT USING {SWAP}",
+    "early_flat": PLAIN_SHIFT,
+    "early_emptied": PLAIN_SHIFT,
+    "early_vouched": PLAIN_SHIFT,
+    "early_middle": PLAIN_SHIFT,
     "early_reused": "DELETE FROM @ WHERE id = 5; ALTER TABLE @ ALTER id TYPE INT USING id * 3",
     "early_twins": "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; UPDATE @ SET n = id",
     "early_edited": f"ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; {UPPER}",
@@ -45,12 +49,15 @@ ON_BRANCH = {
     "abandoned": "ALTER TABLE @ ADD n INT",
     "early_updated": f"{UPPER}; ALTER TABLE @ ADD n INT",
     "early_filled": "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; UPDATE @ SET n = id",
+    "abandoned_too": "ALTER TABLE @ ADD n INT",
     "late": SHIFT.format("BIGINT"),
     "late_same": SHIFT.format("INT"),
     "late_widened": WIDEN,
 }
 BEFORE_BRANCH = {
     "early_reused": "INSERT INTO @ VALUES (3, 'dee'); DELETE FROM @ WHERE id = 3",
+    "early_middle": "DROP TABLE @ PURGE; CREATE TABLE @ CLONE @_old",
+    "abandoned_too": "DROP TABLE @_old PURGE",
     "early_twins": "UPDATE @ SET note = 'twin' WHERE id < 3",
     "abandoned": "INSERT INTO @ VALUES (6, 'cy'); INSERT INTO @_old VALUES (6, 'cy')",
 }
@@ -72,9 +79,10 @@ def change_at_format_14(lake):
     lake.run("""
         DROP TABLE early_restored_old PURGE; CREATE TABLE merged CLONE early_restored;
         DROP TABLE early_undone_old PURGE; CREATE TABLE not_undone CLONE early_undone;
+        CREATE TABLE unvouched CLONE early_vouched; RESTORE TABLE early_vouched TO TAG unmerged;
         RESTORE TABLE early_undone TO TAG unmerged;
         RESTORE TABLE early_restored TO TAG unmerged; DROP TAG unmerged""")
-    change_on_branch(lake, "abandoned", ["abandoned"])
+    change_on_branch(lake, "abandoned", ["abandoned", "abandoned_too"])
     lake.run("DROP BRANCH abandoned")
     change_on_branch(lake, "late", ["late", "late_same", "late_widened"])
     for table, change in ON_MAIN.items():
@@ -170,6 +178,36 @@ def test_it_is_one_after_the_moved_rows_were_rewritten(lake):
     lake.erase("early_partial", "5")
     assert lake.rows("early_partial") == [(1, "BO"), (2, "ANN")]
     assert lake.rows("early_partial_old") == [(1, "ann"), (2, "bo")]
+
+
+@pytest.mark.parametrize(
+    ("table", "change"),
+    [
+        ("early_flat", "UPDATE @ SET note = 'bo'"),
+        ("early_emptied", "DELETE FROM @"),
+        ("unvouched", UPPER),
+    ],
+)
+def test_no_later_write_hides_it(lake, table, change):
+    lake.run(change.replace("@", table))
+    forget_history(lake, table, "early_vouched")
+    assert "by a merge" in lake.server.failure("erase", table, "--key", "2")
+
+
+def test_no_purge_of_the_merged_table_and_its_clone_hides_it(lake):
+    lake.run("""
+        CREATE TABLE child CLONE early_middle; CREATE TABLE grandchild CLONE child;
+        DROP TABLE child PURGE; DROP TABLE early_middle PURGE""")
+    assert "by a merge" in lake.server.failure("erase", "grandchild", "--key", "2")
+
+
+def test_a_later_clone_is_no_obstacle_after_a_dropped_branch(lake):
+    lake.run("""
+        CREATE TABLE masked CLONE abandoned_too; UPDATE masked SET note = 'x';
+        INSERT INTO abandoned_too VALUES (9, 'new')""")
+    forget_history(lake, "abandoned_too", "masked")
+    lake.erase("abandoned_too", "9")
+    assert lake.rows("abandoned_too") == [(1, "ann"), (2, "bo"), (5, "cy")]
 
 
 def test_a_deleted_row_of_the_same_key_does_not_hide_it(lake):

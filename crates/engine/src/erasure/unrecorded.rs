@@ -66,7 +66,7 @@ impl Eraser {
         }
         for branch in suspects(self.cx.view(), family)? {
             self.inventory.await_all_files(self.cx.applied(), false).await?;
-            Box::pin(self.check_merge(family, &branch, (keys, request))).await?;
+            Box::pin(self.check_merge(family, &branch, (keys, request), named)).await?;
         }
         Ok(())
     }

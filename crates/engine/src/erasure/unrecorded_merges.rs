@@ -26,6 +26,17 @@ pub(super) fn suspects(
         sources.extend([table.history.root, table.record.dataset]);
         sources.extend(catalog::clone_of(view, table.record.dataset)?.map(|it| it.source));
     }
+    let Covered { history, record, .. } = &family[0];
+    let is_purged = |it: &&DatasetKey| family.iter().all(|table| table.record.dataset != **it);
+    let last_purged = sources.iter().filter(is_purged).map(|it| it.incarnation).max();
+    // A purge removes a clone's source, but not the fingerprint that it has inherited.
+    let may_be_ancestor = |source: DatasetKey| -> Result<bool, Error> {
+        Ok(history.root.incarnation < source.incarnation
+            && Some(source.incarnation) < last_purged
+            && catalog::clone_of(view, source)?.is_none()
+            && catalog::dataset(view, source, LogIndex::MAX)?
+                .is_some_and(|it| it.dropped && it.fingerprint == record.fingerprint))
+    };
     let has_unknown_version = |branch: &FormerBranchTable| {
         let source = family.iter().find(|it| it.record.dataset == branch.source);
         let entries = source.map_or(&[][..], |it| &it.history.entries);
@@ -37,14 +48,23 @@ pub(super) fn suspects(
             base.map_or(1, |it| it.version.0) + u32::from(entries.windows(2).any(is_merged));
         known < branch.schema_version.0
     };
-    let mut found = catalog::former_branch_tables(view)?;
-    found.retain(|it| it.ended < since && sources.contains(&it.source) && has_unknown_version(it));
+    let mut found = Vec::new();
+    for branch in catalog::former_branch_tables(view)? {
+        if branch.ended < since
+            && has_unknown_version(&branch)
+            && (sources.contains(&branch.source) || may_be_ancestor(branch.source)?)
+        {
+            found.push(branch);
+        }
+    }
     Ok(found)
 }
 
 /// A covered table, as seen from the end of a branch.
 struct Member<'a> {
     table: &'a Covered,
+    /// Whether it has rows, or the request has its keys.
+    has_keys: bool,
     /// Whether it is the table that the branch may have been merged into, or a later clone of that.
     is_later: bool,
     /// Its purged ancestor, if it has one. Then only its rows can show that.
@@ -64,16 +84,24 @@ impl<'a> Member<'a> {
         view: &dyn View,
         table: &'a Covered,
         branch: &FormerBranchTable,
-        request: &Request,
+        (named, request): (DatasetKey, &Request),
     ) -> Result<Self, Error> {
         let (at, dataset) = (branch.ended, table.record.dataset);
-        let mut ancestor = dataset;
+        let (mut ancestor, has_keys) = (dataset, dataset == named || !table.sources.is_empty());
         while ancestor != branch.source {
             match catalog::clone_of(view, ancestor)? {
                 Some(clone) if at <= clone.at => ancestor = clone.source,
                 None if ancestor != table.history.root => break,
                 // The same merge may have written to it too.
-                _ => return Ok(Self { table, is_later: false, purged: None, removed: None }),
+                _ => {
+                    return Ok(Self {
+                        table,
+                        has_keys,
+                        is_later: false,
+                        purged: None,
+                        removed: None,
+                    });
+                }
             }
         }
         let read_at = at.max(table.record.floor);
@@ -92,7 +120,13 @@ impl<'a> Member<'a> {
             (_, _) => Some(Removed::Unknown),
         };
         let purged = (ancestor != branch.source).then_some(ancestor);
-        Ok(Self { table, is_later: purged.is_none() || removed.is_some(), purged, removed })
+        Ok(Self {
+            table,
+            has_keys,
+            is_later: purged.is_none() || removed.is_some(),
+            purged,
+            removed,
+        })
     }
 
     fn may_have_removed(&self, key: &[u8]) -> bool {
@@ -116,7 +150,8 @@ enum Written {
 #[derive(Default)]
 struct Versions {
     before: BTreeSet<u128>,
-    after: BTreeSet<u128>,
+    /// For each later table.
+    after: BTreeMap<DatasetKey, BTreeSet<u128>>,
     /// Those that the merge wrote.
     merged: BTreeSet<u128>,
     /// Whether the key may have had a row when the branch ended.
@@ -126,9 +161,18 @@ struct Versions {
 }
 
 impl Versions {
-    /// Returns those that it has had on both sides.
-    fn kept(&self) -> impl Iterator<Item = &u128> {
-        self.before.intersection(if self.merged.is_empty() { &self.after } else { &self.merged })
+    /// Returns whether one of `distinct` is on both sides: in each of `tables`, or else in any.
+    fn is_kept(&self, distinct: &BTreeSet<u128>, tables: &[DatasetKey]) -> bool {
+        let has_earlier = |later: &BTreeSet<u128>| {
+            later.intersection(&self.before).any(|rest| distinct.contains(rest))
+        };
+        match self.merged.is_empty() {
+            true => {
+                self.after.values().any(has_earlier)
+                    && tables.iter().all(|it| self.after.get(it).is_some_and(has_earlier))
+            }
+            false => has_earlier(&self.merged),
+        }
     }
 }
 
@@ -139,12 +183,14 @@ impl Eraser {
         family: &[Covered],
         branch: &FormerBranchTable,
         (keys, request): (&[UsedKey<'_>], &Request),
+        named: DatasetKey,
     ) -> Result<(), Error> {
         let keyed = |it: &Covered| it.with_requested(&it.history.present().schema);
         let Some(keyed) = family.iter().find_map(keyed) else { return Ok(()) };
-        let members = family.iter().map(|it| Member::new(self.cx.view(), it, branch, request));
+        let members =
+            family.iter().map(|it| Member::new(self.cx.view(), it, branch, (named, request)));
         let (mut members, at) = (members.collect::<Result<Vec<_>, _>>()?, branch.ended);
-        let Some(holder) = self.holder(&mut members, at, request).await? else { return Ok(()) };
+        let Some(holder) = self.holder(&mut members, branch, request).await? else { return Ok(()) };
         let compared = common_columns(family, &keyed);
         // Nothing tells whether the values of a former key were kept.
         if keys.iter().all(|it| it.is_requested())
@@ -152,12 +198,12 @@ impl Eraser {
         {
             return Ok(());
         }
-        let Member { table, is_later, .. } = members[holder];
+        let Member { table, ref removed, .. } = members[holder];
         Err(table.refusal(&format!(
             "the values of {} or of a former key may have been changed together with their type \
              by a merge at index {at}, and the table has rows from before that; {}",
             listed(&keyed),
-            table.remedy(!is_later)
+            table.remedy(removed.is_none())
         )))
     }
 
@@ -165,35 +211,39 @@ impl Eraser {
     async fn holder(
         &self,
         members: &mut [Member<'_>],
-        at: LogIndex,
+        &FormerBranchTable { source, ended: at, .. }: &FormerBranchTable,
         request: &Request,
     ) -> Result<Option<usize>, Error> {
-        let has_rows = |it: &Member<'_>| !it.table.sources.is_empty();
         let has_history = members.iter().any(|it| it.is_later && it.table.record.floor < at);
         let own = members.iter().position(|it| it.removed.is_some());
         // The descendants of a purged table are all on its side.
         let lineage = |it: &Member<'_>| it.purged.unwrap_or(it.table.record.dataset);
-        let lineages = BTreeSet::from_iter(members.iter().filter(|it| has_rows(it)).map(lineage));
+        let lineages = BTreeSet::from_iter(members.iter().filter(|it| it.has_keys).map(lineage));
         if own.is_some() || has_history || lineages.len() < 2 {
             return Ok(own);
         }
         let (none, mut found) = (Schema { fields: vec![], key_columns: vec![] }, Vec::new());
-        for member in members.iter_mut().filter(|it| it.is_later || it.purged.is_some()) {
-            let mut times = BTreeSet::new();
-            let mut add = |_, written| _ = times.insert(written);
-            self.read_written(member.table, (at, &none), request, &mut add).await?;
-            member.is_later |= times.contains(&Written::At);
-            found.extend(times.first().map(|oldest| (member, *oldest)));
-        }
-        if found.is_empty() {
-            return Ok(None);
-        }
-        if found.iter().any(|(it, oldest)| it.is_later && *oldest < Written::After) {
-            // A restore may have brought the earlier rows back.
-            found.into_iter().for_each(|(it, oldest)| it.is_later &= oldest < Written::After);
+        for (position, member) in members.iter_mut().enumerate() {
+            if member.has_keys && (member.is_later || member.purged.is_some()) {
+                let mut times = BTreeSet::from([Written::After]);
+                let mut add = |_, written| _ = times.insert(written);
+                self.read_written(member.table, (at, &none), request, &mut add).await?;
+                member.is_later |= times.contains(&Written::At);
+                found.push((position, member.is_later && 1 < times.len()));
+            }
         }
         // A dropped branch cannot be told from a merge whose rows were all rewritten since.
-        Ok(members.iter().position(|it| !it.is_later && has_rows(it)))
+        let earlier = members.iter().position(|it| it.has_keys && !it.is_later);
+        let mut older = found.iter().filter(|it| it.1).map(|it| it.0);
+        let Some(first) = older.clone().next() else {
+            return Ok(earlier.filter(|_| !found.is_empty()));
+        };
+        if older.any(|it| members[it].table.record.dataset == source) {
+            return Ok(earlier);
+        }
+        // A restore of the source may have brought the earlier rows back, under a new index.
+        found.iter().for_each(|&(it, has_older)| members[it].is_later = has_older);
+        Ok(earlier.or(found.iter().any(|it| !it.1).then_some(first)))
     }
 
     /// Returns whether the row of each requested key has outlasted the merge, or has had other
@@ -215,13 +265,14 @@ impl Eraser {
                 versions.has_existed |= written != Written::After || !has_history;
                 versions.has_outlasted |= is_before && is_after;
                 versions.before.extend(is_before.then_some(row.rest));
-                versions.after.extend(is_after.then_some(row.rest));
+                let after = versions.after.entry(member.table.record.dataset).or_default();
+                after.extend(is_after.then_some(row.rest));
                 versions.merged.extend((is_after && written == Written::At).then_some(row.rest));
             };
             self.read_written(member.table, view, request, &mut add).await?;
         }
         keys.retain(|_, it| it.has_existed && !(it.has_outlasted && it.merged.is_empty()));
-        let mut distinct = BTreeSet::from_iter(keys.values().flat_map(Versions::kept).copied());
+        let mut distinct = BTreeSet::from_iter(keys.values().flat_map(|it| &it.before).copied());
         for member in members {
             let mut discard = |row: Row, written| {
                 let may_have_moved = match (member.is_later, written) {
@@ -229,8 +280,7 @@ impl Eraser {
                         member.may_have_removed(&row.key.unwrap_or_default())
                     }
                     (true, Written::At) => true,
-                    (true, Written::After) => false,
-                    (false, _) => !has_history,
+                    (true, Written::After) | (false, _) => !has_history,
                 };
                 if may_have_moved && !row.is_erased {
                     distinct.remove(&row.rest);
@@ -238,7 +288,10 @@ impl Eraser {
             };
             self.read_written(member.table, view, request, &mut discard).await?;
         }
-        Ok(keys.values().all(|it| it.kept().any(|rest| distinct.contains(rest))))
+        // Without the history, one table proves nothing about another: it may have been restored.
+        let later = members.iter().filter(|it| it.is_later && it.has_keys && !has_history);
+        let later = Vec::from_iter(later.map(|it| it.table.record.dataset));
+        Ok(keys.values().all(|it| it.is_kept(&distinct, &later)))
     }
 
     async fn read_written(
