@@ -320,6 +320,9 @@ fn keys_in(source: &Source, schema: &Schema) -> Result<Vec<RecordBatch>, Failure
     Ok(batches)
 }
 
+const KEY_FILE_HINT: &str = "write the keys as CSV in UTF-8, under a header that names the key \
+    columns, with ISO dates and a decimal point";
+
 /// The dataset may well have the columns that a file of keys may not.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other errors are those of every file")]
 fn key_file_failure(error: alluvium_ingest::Error) -> Failure {
@@ -328,7 +331,14 @@ fn key_file_failure(error: alluvium_ingest::Error) -> Failure {
         alluvium_ingest::Error::UnknownAt { at, columns, known } => {
             (format!("{at}: "), columns, known)
         }
-        _ => return error.into(),
+        _ => {
+            // The flags that other hints name are those of `load`.
+            let failure = Failure::from(error);
+            return match failure.hint.as_ref().is_some_and(|it| it.contains("--")) {
+                true => failure.with_hint(KEY_FILE_HINT),
+                false => failure,
+            };
+        }
     };
     let list = |names: &[String]| -> String {
         names.iter().map(|name| quoted(name, '"')).collect::<Vec<_>>().join(", ")

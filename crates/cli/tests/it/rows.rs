@@ -268,3 +268,12 @@ fn a_whole_row_is_no_key_and_the_error_does_not_deny_its_columns() {
     assert!(!hint.contains("evolve --add"), "{hint}");
     assert_eq!(lake.cities(), cities());
 }
+
+#[test]
+fn the_hint_for_a_key_file_names_no_flag_of_load() {
+    let (lake, _) = Lake::served().with_cities();
+    let file = lake.file("keys.csv", "1\n2\n3\n");
+    let error = lake.error(1, &["tombstone", "cities", "--keys-from", &file]);
+    let hint = error["hint"].as_str().expect("text");
+    assert!(hint.contains("header") && !hint.contains("--"), "{hint}");
+}
