@@ -36,6 +36,9 @@ jobs:
           echo /opt/rh/gcc-toolset-13/root/usr/bin >> "$GITHUB_PATH"
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
+      - name: Compare the tag with the version
+        if: github.ref_type == 'tag'
+        run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - uses: dtolnay/rust-toolchain@v1
         with:
           toolchain: ${{ env.RUST }}

@@ -42,9 +42,9 @@ def find_binary() -> str:
     if found := shutil.which("alluvium", path=path):
         return found
     raise OperationalError(
-        "the alluvium binary is not installed. Install a release's wheel, which includes it. Or "
-        "run `cargo xtask demo` in a checkout, and add ~/.cache/alluvium/target/debug to PATH. "
-        "ALLUVIUM_BIN can also name the binary"
+        "the alluvium binary is not installed. Run `cargo xtask demo` in a checkout, and add "
+        "debug/ in $CARGO_TARGET_DIR (by default ~/.cache/alluvium/target) to PATH. The wheel of "
+        "`cargo xtask dist` includes the binary, and ALLUVIUM_BIN can name it"
     )
 
 

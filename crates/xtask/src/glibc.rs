@@ -16,8 +16,10 @@ fn check_headers(headers: &str, version: &str) -> Result<()> {
     let allowed = numbers(version).filter(|it| it.len() == 2);
     let allowed = allowed.with_context(|| format!("`{version}` is not a version such as 2.28"))?;
     let needed = headers.split_whitespace().filter_map(|word| word.strip_prefix("GLIBC_"));
-    let newest = needed.max_by_key(|it| numbers(it)).context("the binary does not link glibc")?;
-    ensure!(numbers(newest) <= Some(allowed), "the binary needs glibc {newest}, not {version}");
+    // A named version, such as `ABI_DT_RELR`, counts as newer than any number.
+    let order = |it: &str| numbers(it).unwrap_or_else(|| vec![u32::MAX]);
+    let newest = needed.max_by_key(|it| order(it)).context("the binary does not link glibc")?;
+    ensure!(order(newest) <= allowed, "the binary needs glibc {newest}, not {version}");
     Ok(())
 }
 
@@ -36,5 +38,6 @@ mod tests {
         assert_eq!([error("2.28"), error("2.36")], [None, None]);
         assert_eq!(error("2.9").as_deref(), Some("the binary needs glibc 2.28, not 2.9"));
         assert_eq!(error("new").as_deref(), Some("`new` is not a version such as 2.28"));
+        assert!(check_headers("GLIBC_2.28 GLIBC_ABI_DT_RELR", "2.28").is_err());
     }
 }
