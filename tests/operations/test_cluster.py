@@ -129,3 +129,15 @@ def test_a_large_write_continues_if_the_leader_dies_with_a_part_in_flight(cluste
         threading.Timer(3, leader.process.kill).start()
         copy.write(rows)
     assert writer.rows("SELECT count(*) FROM t") == [(40_000,)]
+
+
+def test_a_write_waits_for_as_long_as_an_election_can_take(cluster):
+    leader, writer, voter = cluster("--heartbeat", "1s")
+    writer.sql("CREATE TABLE t (id INT)")
+    with writer.connect() as db:
+        voter.process.send_signal(signal.SIGSTOP)
+        threading.Timer(7, voter.process.send_signal, [signal.SIGCONT]).start()
+        leader.process.kill()
+        leader.process.wait()
+        db.execute("INSERT INTO t VALUES (1)")
+    assert writer.rows("SELECT id FROM t") == [(1,)]

@@ -12,8 +12,10 @@ use futures::FutureExt as _;
 use crate::error::{Error, error_chain};
 use crate::log::proposer::Proposer;
 
-/// How long a call waits for a cluster that has no leader just now.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a call waits for a leader at least.
+const LEADER_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+/// The same in heartbeats. An election starts after up to 10, and the first one may fail.
+const LEADER_TIMEOUT_HEARTBEATS: u32 = 25;
 /// How often a leader is asked whether a quorum still answers it, while a call waits for that.
 const QUORUM_POLL: Duration = Duration::from_millis(500);
 /// How long a node may take to apply what its leader has answered.
@@ -129,7 +131,7 @@ impl Proposer {
     where
         F: Future<Output = Result<T, RaftError>>,
     {
-        let patience = u64::try_from(LEADER_TIMEOUT.as_nanos()).unwrap_or(u64::MAX);
+        let patience = u64::try_from(self.leader_timeout().as_nanos()).unwrap_or(u64::MAX);
         let until = self.cx.clock.monotonic_ns().saturating_add(patience);
         let (mut leader, mut asked) = (None, Vec::new());
         loop {
@@ -156,6 +158,10 @@ impl Proposer {
         }
     }
 
+    fn leader_timeout(&self) -> Duration {
+        self.cx.heartbeats(LEADER_TIMEOUT_HEARTBEATS).max(LEADER_TIMEOUT_MIN)
+    }
+
     /// Waits for consensus, here or elsewhere. Without a quorum openraft never answers: nobody waits for one longer than
     /// for a leader, and a node that stops does not wait at all.
     async fn unless_quorum_lost<T>(
@@ -177,7 +183,7 @@ impl Proposer {
         while silent < 2 {
             tokio::time::sleep(QUORUM_POLL).await;
             let is_silent =
-                self.cx.raft.quorum_silent_for().is_some_and(|time| LEADER_TIMEOUT < time);
+                self.cx.raft.quorum_silent_for().is_some_and(|time| self.leader_timeout() < time);
             silent = if is_silent { silent + 1 } else { 0 };
         }
     }
