@@ -127,8 +127,8 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "TIME", default_value = "24h")]
     #[arg(help_heading = INTEGRITY, verbatim_doc_comment)]
     pub(crate) scrub_every: String,
-    /// Let erasures through this node assume that no type change below cluster format 15 computed
-    /// the values of a key. If one did, they can erase the wrong rows
+    /// Let erasures through this node assume that no `ALTER COLUMN .. TYPE` or `USING` below cluster
+    /// format 15 changed the values of a key. If one did, they can erase the wrong rows
     #[arg(long, help_heading = INTEGRITY)]
     pub(crate) assume_stable_keys: bool,
 }

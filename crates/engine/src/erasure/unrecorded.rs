@@ -13,8 +13,8 @@ use super::scope::{Covered, UsedKey};
 use super::unrecorded_merges::suspects;
 use crate::error::Error;
 
-const HINT: &str = "; if no type change below cluster format 15 computed a key, erase through a \
-    server that has --assume-stable-keys";
+const HINT: &str = "; if no ALTER COLUMN .. TYPE or USING below cluster format 15 changed the \
+    values of a key, erase through a server that has --assume-stable-keys";
 
 impl Conversion<'_> {
     /// Returns whether its table was cloned with it, so that its index is that of the clone.

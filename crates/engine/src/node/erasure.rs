@@ -49,9 +49,9 @@ impl Node {
         Box::pin(self.eraser().begin(caller, name, keys)).await
     }
 
-    /// Sets whether erasures through this node assume that no type change below cluster format 15
-    /// computed the values of a key. Those entries do not record it, so by default an erasure is
-    /// refused if one may have. A false assumption can erase the wrong rows.
+    /// Sets whether erasures through this node assume that no `ALTER COLUMN .. TYPE` or `USING`
+    /// below cluster format 15 changed the values of a key. Those entries do not record it, so by
+    /// default an erasure is refused if one may have. A false assumption can erase the wrong rows.
     pub fn set_assume_stable_keys(&self, is_on: bool) {
         self.parts.assumes_stable_keys.store(is_on, Ordering::Relaxed);
     }
