@@ -1,11 +1,11 @@
 """Runs unmodified pgbench against a new Alluvium or PostgreSQL on loopback."""
 
-import re
 import sys
 from collections.abc import Callable
 
 from exchange import answer, peak_bytes
-from servers import GIVEN, SCRATCH, Servers, postgres_programs, run, sql, wait_until
+from servers import GIVEN, Servers, sql, wait_until
+from workloads import SCRIPT, pgbench
 
 ROWS, NODES = int(GIVEN["rows"]), int(GIVEN["nodes"])
 ROWS_PER_WARM_UP = 400
@@ -39,23 +39,9 @@ def start_postgres(servers: Servers) -> tuple[str, Callable[[], object]]:
     return url, lambda: [sql(url, step) for step in ("VACUUM ANALYZE accounts", "CHECKPOINT")]
 
 
-def pgbench(url: str, *length: str) -> tuple[int, int, float, float]:
-    """Returns the transactions that succeeded and failed, the rate, and the seconds to connect."""
-    line = ["-n", "-M", "prepared", "-c", GIVEN["clients"], *length]
-    report = run(postgres_programs() / "pgbench", *line, "-f", SCRATCH / "script.sql", url)
-
-    def figure(label: str) -> str:
-        found = re.search(rf"{label}\W+([\d.]+)", report)
-        assert found is not None, report
-        return found[1]
-
-    done, failed = figure("actually processed"), figure("failed transactions")
-    return int(done), int(failed), float(figure("tps")), float(figure("connection time")) / 1000
-
-
 def main() -> None:
     script = GIVEN["script"]
-    (SCRATCH / "script.sql").write_text(SCRIPTS[script])
+    SCRIPT.write_text(SCRIPTS[script])
     with Servers() as servers:
         url, settle = {"alluvium": start_alluvium, "postgres": start_postgres}[sys.argv[1]](servers)
         key_type = "bigserial" if script == "insert-serial" else "bigint"

@@ -36,6 +36,8 @@ These take many minutes and run only when named; with `all` they write the whole
   recall       the recall of a default vector index against pgvector
   python       the Python package against DuckDB
   pgbench      SELECT, UPDATE and INSERT of one row against PostgreSQL
+  application  the statements of an event-sourced application against PostgreSQL
+  analytics    25 queries on events against DuckDB
   ingest       loading CSV against DuckDB; importing and following PostgreSQL and MariaDB
   backup       backup and restore against a file copy
   writes       statements on a whole table against DuckDB

@@ -20,7 +20,7 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The benchmarks that have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 20] = [
+const OWN_PARTS: [&str; 22] = [
     "bench sql",
     "bench tpch",
     "bench tpch-1",
@@ -35,6 +35,8 @@ const OWN_PARTS: [&str; 20] = [
     "bench recall",
     "bench python",
     "bench pgbench",
+    "bench application",
+    "bench analytics",
     "bench ingest",
     "bench backup",
     "bench history",

@@ -82,6 +82,16 @@ mod slow {
     }
 
     #[test]
+    fn each_statement_of_the_event_workloads_has_a_figure_on_both_sides() {
+        for (benchmark, statements) in [("application", 11), ("analytics", 25)] {
+            let text = quick(benchmark);
+            let (_, details) = text.split_once("\n|---|---:|---:|\n").expect("a second table");
+            let figures = details.split("| ").filter(|cell| cell.starts_with(char::is_numeric));
+            assert_eq!(figures.count(), 2 * statements, "{text}");
+        }
+    }
+
+    #[test]
     fn ingest_has_a_verdict_for_each_goal_or_says_what_is_not_installed() {
         let text = quick("ingest");
         let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();

@@ -6,6 +6,7 @@ mod append;
 mod backup;
 mod compact;
 mod connections;
+mod events;
 mod history;
 mod ingest;
 mod large;
@@ -69,6 +70,8 @@ pub(crate) enum Benchmark {
     Recall,
     Python,
     Pgbench,
+    Application,
+    Analytics,
     Ingest,
     Backup,
     History,
@@ -117,6 +120,8 @@ impl Benchmark {
             Self::Recall => "recall",
             Self::Python => "python",
             Self::Pgbench => "pgbench",
+            Self::Application => "application",
+            Self::Analytics => "analytics",
             Self::Ingest => "ingest",
             Self::Backup => "backup",
             Self::History => "history",
@@ -135,6 +140,8 @@ impl Benchmark {
             Self::Recall,
             Self::Python,
             Self::Pgbench,
+            Self::Application,
+            Self::Analytics,
             Self::Ingest,
             Self::Backup,
             Self::History,
@@ -167,6 +174,8 @@ impl Benchmark {
             Self::Recall => recall::run(harness),
             Self::Python => python::run(harness),
             Self::Pgbench => pgbench::run(harness),
+            Self::Application => events::application(harness),
+            Self::Analytics => events::analytics(harness),
             Self::Ingest => ingest::run(harness),
             Self::Backup => backup::run(harness),
             Self::History => history::run(harness),
