@@ -404,6 +404,9 @@ pub(crate) struct Demo {
     /// Parquet file of flights to load [default: the built-in 200,000 flights]
     #[arg(long, value_name = "FILE")]
     pub(crate) sample: Option<PathBuf>,
+    /// SQL dialect in which to leave the data directory
+    #[arg(long, value_name = "DIALECT", value_parser = dialect::dialects())]
+    pub(crate) dialect: Option<alluvium_types::Dialect>,
 }
 
 #[cfg(test)]

@@ -23,6 +23,9 @@ pub(crate) fn demo(args: &[String]) -> Result<()> {
     if !args.iter().any(|arg| arg.starts_with("--data-dir")) {
         command.arg("--data-dir").arg(child::target_dir()?.join("demo"));
     }
+    if !args.iter().any(|arg| arg.starts_with("--dialect")) {
+        command.arg("--dialect=postgresql");
+    }
     child::run(command.args(args))
 }
 

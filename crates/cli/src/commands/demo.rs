@@ -59,7 +59,13 @@ pub(super) async fn run(arguments: &Demo, settings: &Settings) -> Result<(), Fai
     let backend = Backend::Embedded(open_node(&directory, settings).await?);
     let told = Box::pin(async {
         compare_and_verify(&mut story, &backend, &before.digest).await?;
-        lance::enable_and_read_back(&mut story, &backend).await
+        lance::enable_and_read_back(&mut story, &backend).await?;
+        // Last, because the postgresql dialect would enforce the key, which many flights share.
+        if let (Some(dialect), Backend::Embedded(node)) = (arguments.dialect, &backend) {
+            let statement = format!("ALTER SYSTEM SET dialect = '{}'", dialect.name());
+            node.execute(&Caller::named("demo"), &statement).await?;
+        }
+        Ok::<_, Failure>(())
     });
     let told = told.await;
     backend.close().await?;

@@ -7,7 +7,10 @@ fn the_demonstration_needs_no_file_and_ends_with_a_lance_table() {
     let lake = Lake::embedded();
     let mut demo = program(lake.root());
     demo.env_remove("ALLUVIUM_SEGMENT_BYTES");
-    let steps = Ran::of(demo.args(["demo", "-o", "json"]).output().expect("starts")).json();
+    let steps = Ran::of(
+        demo.args(["demo", "--dialect", "postgresql", "-o", "json"]).output().expect("starts"),
+    )
+    .json();
     let steps = steps.as_array().expect("records");
     let told = steps.iter().filter(|step| step["result"] == "done");
     let told: Vec<&str> = told.map(|step| step["step"].as_str().expect("a name")).collect();
@@ -18,6 +21,9 @@ fn the_demonstration_needs_no_file_and_ends_with_a_lance_table() {
     assert!(steps.iter().any(|step| step["text"] == "count(*) returns 200,000"), "{steps:?}");
 
     let directory = lake.root().join(".cache/alluvium/demo").display().to_string();
+    let mut show = program(lake.root());
+    show.args(["sql", "SHOW dialect", "--data-dir", &directory]);
+    assert!(Ran::of(show.output().expect("starts")).ok().contains("postgresql"));
     let mut export = program(lake.root());
     export.args(["export", "flights", "flights.parquet", "--data-dir", &directory]);
     Ran::of(export.output().expect("starts")).ok();
