@@ -27,6 +27,7 @@ class Lake:
     def erase(self, table, key):
         receipt = self.server.cli("erase", table, "--key", key)
         assert self.server.cli("erase", "verify", str(receipt["id"]))["problems"] == []
+        return receipt
 
     def preview(self, table, key):
         listed = self.server.cli("erase", table, "--key", key, "--dry-run")

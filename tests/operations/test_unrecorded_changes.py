@@ -1,7 +1,10 @@
 """What entries of format 14 did not record leads to a refusal, and never to a wrong result."""
 
+import os
+import subprocess
+
 import pytest
-from support import wait_for
+from support import Server, wait_for
 from test_erasure_scope import Lake, forget_history
 from test_upgrade_window import PASSWORD, member, two_of_three
 
@@ -15,6 +18,7 @@ REKEY = """ALTER TABLE @ ADD mail TEXT; UPDATE @ SET mail = note;
     ALTER TABLE @ DROP CONSTRAINT @_pkey; ALTER TABLE @ ADD PRIMARY KEY (mail)"""
 WIDEN = "ALTER TABLE @ ALTER id TYPE BIGINT"
 SWAP = "CASE WHEN id < 3 THEN 3 - id ELSE id END"
+ADD_TWO = "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT"
 EXPIRED = {"same": "INT", "wider": "BIGINT", "other": "TEXT"}
 ON_MAIN = {table: SHIFT.format(new) for table, new in EXPIRED.items()} | {
     "purged": SHIFT.format("BIGINT"),
@@ -22,6 +26,7 @@ ON_MAIN = {table: SHIFT.format(new) for table, new in EXPIRED.items()} | {
     "two": f"""DELETE FROM @_old; ALTER TABLE @ ALTER id TYPE INT USING {SWAP},
         ALTER note TYPE TEXT USING upper(note)""",
     "widened": f"{WIDEN}; UPDATE @ SET note = 'BO' WHERE id = 2",
+    "wide": f"{WIDEN}; CREATE TABLE @_masked CLONE @; UPDATE @_masked SET note = 'x'",
     "noted": "ALTER TABLE @ ALTER note TYPE TEXT USING upper(note)",
     "rekeyed": f"DROP TABLE @_old PURGE; {UPPER}; {PLAIN_SHIFT}; {REKEY}",
 }
@@ -46,14 +51,19 @@ ON_BRANCH = {
     "early_twins": "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; UPDATE @ SET n = id",
     "early_edited": f"ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; {UPPER}",
     "early_limited": f"ALTER TABLE @ ADD CHECK (0 < id); {UPPER}",
-    "abandoned": "ALTER TABLE @ ADD n INT",
+    "abandoned": ADD_TWO,
     "early_updated": f"{UPPER}; ALTER TABLE @ ADD n INT",
     "early_filled": "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT; UPDATE @ SET n = id",
-    "abandoned_too": "ALTER TABLE @ ADD n INT",
+    "abandoned_too": ADD_TWO,
+    "abandoned_apart": ADD_TWO,
+    "abandoned_column": "ALTER TABLE @ ADD n INT",
+    "early_combined": f"ALTER TABLE @ ADD n INT, ALTER id TYPE INT USING {SWAP}",
+    "early_rewritten": PLAIN_SHIFT,
     "late": SHIFT.format("BIGINT"),
     "late_same": SHIFT.format("INT"),
     "late_widened": WIDEN,
 }
+RESTORED = {"shifted": PLAIN_SHIFT, "tripped": f"{SHIFT.format('TEXT')}; {WIDEN} USING id::bigint"}
 BEFORE_BRANCH = {
     "early_reused": "INSERT INTO @ VALUES (3, 'dee'); DELETE FROM @ WHERE id = 3",
     "early_middle": "DROP TABLE @ PURGE; CREATE TABLE @ CLONE @_old",
@@ -80,13 +90,18 @@ def change_at_format_14(lake):
         DROP TABLE early_restored_old PURGE; CREATE TABLE merged CLONE early_restored;
         DROP TABLE early_undone_old PURGE; CREATE TABLE not_undone CLONE early_undone;
         CREATE TABLE unvouched CLONE early_vouched; RESTORE TABLE early_vouched TO TAG unmerged;
-        RESTORE TABLE early_undone TO TAG unmerged;
+        DROP TABLE early_rewritten_old PURGE; CREATE TABLE rewritten CLONE early_rewritten;
+        RESTORE TABLE early_rewritten TO TAG unmerged; RESTORE TABLE early_undone TO TAG unmerged;
         RESTORE TABLE early_restored TO TAG unmerged; DROP TAG unmerged""")
-    change_on_branch(lake, "abandoned", ["abandoned", "abandoned_too"])
+    change_on_branch(lake, "abandoned", [it for it in ON_BRANCH if it.startswith("abandoned")])
     lake.run("DROP BRANCH abandoned")
     change_on_branch(lake, "late", ["late", "late_same", "late_widened"])
     for table, change in ON_MAIN.items():
         lake.run(f"{CLONED}; {change}".replace("@", table))
+    for table, change in RESTORED.items():
+        before = lake.run(f"{CLONED}; DROP TABLE @_old PURGE".replace("@", table))
+        script = f"{change}; CREATE TABLE @_new CLONE @; RESTORE TABLE @ TO {before}"
+        lake.run(script.replace("@", table))
     for schema in "kept", "reused":
         lake.run(f"""
             CREATE SCHEMA {schema}; CREATE TABLE {schema}.t (id INT);
@@ -94,6 +109,21 @@ def change_at_format_14(lake):
             DROP TABLE {schema}.t""")
     lake.run(f"DROP SCHEMA reused; CREATE SCHEMA reused; {GRANT.format('reused')}")
     assert "under the grants" in lake.server.failure("sql", "UNDROP TABLE reused.t")
+
+
+# Before the first use of `lake`, which keeps the samples' ports.
+def test_a_cluster_that_skipped_format_14_has_no_unrecorded_conversions():
+    with two_of_three("356b83f5") as (node, _):
+        lake = Lake(node)
+        change_on_branch(lake, "abandoned", ["abandoned"])
+        lake.run(f"DROP BRANCH abandoned; {UPPER}".replace("@", "abandoned"))
+        forget_history(lake, "abandoned")
+        assert node.cli("status")["cluster_format"] == 13
+        assert [row[3] for row in lake.preview("abandoned", "2")] == [1, 1]
+        with member(3, release="356b83f5"):
+            wait_for(lambda: node.cli("status")["cluster_format"] > 14)
+            assert lake.erase("abandoned", "2")["unreached"] == []
+        lake.db.close()
 
 
 @pytest.fixture(scope="module")
@@ -132,8 +162,8 @@ def test_it_is_one_with_the_whole_history_and_after_a_merge(lake, table):
 
 @pytest.mark.parametrize("table", ["early_same", "early_swapped"])
 def test_so_is_a_conversion_that_a_merge_stored_as_an_update(lake, table):
-    for _ in range(2):
-        for named, key in (table, "2"), (f"{table}_old", "1"):
+    for old_key in "1", "2":
+        for named, key in (table, "2"), (f"{table}_old", old_key):
             assert "by a merge" in lake.server.failure("erase", named, "--key", key)
         forget_history(lake, table)
     lake.run(f"DELETE FROM {table}_old")
@@ -142,7 +172,7 @@ def test_so_is_a_conversion_that_a_merge_stored_as_an_update(lake, table):
     assert [row[1].lower() for row in lake.rows(table)] == ["bo", "cy"]
 
 
-@pytest.mark.parametrize("table", ["early_alike", "early_checked"])
+@pytest.mark.parametrize("table", ["early_alike", "early_checked", "early_combined"])
 def test_no_other_change_of_the_branch_hides_it(lake, table):
     for _ in range(2):
         assert "changed together" in lake.server.failure("erase", table, "--key", "2")
@@ -161,19 +191,36 @@ def test_no_later_change_hides_it(lake):
     assert "early_purged_old" in lake.server.failure("erase", "heir", "--key", "2")
 
 
-def test_a_restored_table_has_the_earlier_rows_again(lake):
-    forget_history(lake, "early_restored", "merged")
-    assert "by a merge" in lake.server.failure("erase", "merged", "--key", "2")
+def test_a_key_that_is_new_since_a_restore_may_be_another_row_of_a_clone(lake):
+    lake.run("INSERT INTO early_restored VALUES (6, 'new')")
+    assert "by a RESTORE TABLE" in lake.server.failure("erase", "early_restored", "--key", "6")
+
+
+@pytest.mark.parametrize(
+    ("table", "clone", "change"),
+    [
+        ("early_restored", "merged", "SELECT 1"),
+        ("early_undone", "not_undone", f"{UPPER} WHERE id < 3"),
+        ("early_rewritten", "rewritten", UPPER),
+        ("shifted", "shifted_new", UPPER),
+        ("tripped", "tripped_new", UPPER),
+    ],
+)
+def test_a_restored_table_has_the_earlier_rows_again(lake, table, clone, change):
+    lake.run(change.replace("@", clone))
+    forget_history(lake, table, clone)
+    for named in table, clone:
+        assert "by a RESTORE TABLE" in lake.server.failure("erase", named, "--key", "2")
 
 
 def test_it_is_one_after_the_moved_rows_were_rewritten(lake):
-    for table in "early_partial", "early_orphaned", "not_undone":
+    for table in "early_partial", "early_orphaned":
         lake.run(f"UPDATE {table} SET note = upper(note) WHERE id < 3")
-    forget_history(lake, "early_partial", "early_orphaned", "early_undone", "not_undone")
+    forget_history(lake, "early_partial", "early_orphaned")
     lake.run("""
         CREATE TABLE step CLONE early_orphaned; CREATE TABLE orphan CLONE step;
         DROP TABLE step PURGE; DROP TABLE early_orphaned PURGE""")
-    for table in "early_partial", "early_partial_old", "orphan", "not_undone":
+    for table in "early_partial", "early_partial_old", "orphan":
         assert "by a merge" in lake.server.failure("erase", table, "--key", "2")
     lake.erase("early_partial", "5")
     assert lake.rows("early_partial") == [(1, "BO"), (2, "ANN")]
@@ -208,6 +255,32 @@ def test_a_later_clone_is_no_obstacle_after_a_dropped_branch(lake):
     forget_history(lake, "abandoned_too", "masked")
     lake.erase("abandoned_too", "9")
     assert lake.rows("abandoned_too") == [(1, "ann"), (2, "bo"), (5, "cy")]
+    lake.run("CREATE TABLE unmasked CLONE abandoned_too; UPDATE abandoned_too SET note = 'y'")
+    forget_history(lake, "abandoned_too")
+    assert lake.erase("abandoned_too", "2")["unreached"] == []
+    assert lake.rows("unmasked") == [(1, "ann"), (5, "cy")]
+
+
+def test_a_dropped_branch_that_added_a_column_is_no_obstacle(lake):
+    lake.run(UPPER.replace("@", "abandoned_column"))
+    forget_history(lake, "abandoned_column")
+    assert lake.erase("abandoned_column", "2")["unreached"] == []
+    assert lake.rows("abandoned_column_old") == [(1, "ann"), (5, "cy")]
+
+
+def test_rows_of_the_named_table_alone_are_erased_and_the_receipt_names_the_rest(lake):
+    table, old = "abandoned_apart", "abandoned_apart_old"
+    lake.run(f"""
+        INSERT INTO {table} VALUES (8, 'dee'), (9, 'eve'); INSERT INTO {old} VALUES (8, 'fay');
+        DELETE FROM {table} WHERE id = 1; CREATE TABLE apart CLONE {table}""")
+    forget_history(lake, table, "apart")
+    for key in "1", "8":
+        assert "by a merge" in lake.server.failure("erase", table, "--key", key)
+    for named, key in (table, "9"), (old, "1"):
+        [place] = lake.erase(named, key)["unreached"]
+        assert place.startswith(f"table {named}, ")
+    assert lake.rows(table) == lake.rows("apart") == [(2, "bo"), (5, "cy"), (8, "dee")]
+    assert lake.rows(old) == [(2, "bo"), (5, "cy"), (8, "fay")]
 
 
 def test_a_deleted_row_of_the_same_key_does_not_hide_it(lake):
@@ -277,8 +350,31 @@ def test_a_widened_key_is_no_obstacle(lake):
         assert lake.rows(table) == lake.rows(f"{table}_old") == [(1, "ann"), (5, "cy")]
 
 
+def test_neither_is_it_for_a_clone_that_has_rewritten_all_rows(lake):
+    forget_history(lake, "wide_masked")
+    assert lake.erase("wide", "2")["unreached"] == []
+    assert lake.rows("wide_masked") == [(1, "x"), (5, "x")]
+
+
 def test_only_grants_from_before_the_drop_cover_an_undropped_table(lake):
     lake.run("UNDROP TABLE kept.t")
     assert "under the grants" in lake.server.failure("sql", "UNDROP TABLE reused.t")
     lake.run("REVOKE SELECT ON ALL TABLES IN SCHEMA reused FROM reused_clerk")
     lake.run("UNDROP TABLE reused.t")
+
+
+def test_a_merge_that_raises_the_format_of_a_single_node_records_the_conversion(tmp_path):
+    server, rows = Server(), tmp_path / "rows.csv"
+    rows.write_text("id,note\n1,ann\n2,bo\n")
+    released = f"{os.environ['ALLUVIUM_RELEASED_BINARIES']}/alluvium-9db9ac46-debug"
+    for words in [
+        ("load", "t", rows, "--key", "id"),
+        ("sql", "CREATE TABLE t_old CLONE t"),
+        ("sql", "CREATE BRANCH open"),
+        ("sql", "ALTER TABLE t ALTER id TYPE BIGINT USING id + 1", "--branch", "open"),
+    ]:
+        subprocess.run([released, *words, "--data-dir", server.data], env={}, check=True)
+    with server:
+        assert server.cli("status")["cluster_format"] == 14
+        server.sql("MERGE BRANCH open")
+        assert "changed together" in server.failure("erase", "t", "--key", "2")

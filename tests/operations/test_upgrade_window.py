@@ -35,20 +35,21 @@ class Sample(Server):
             return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
 
-def member(number, *flags):
+def member(number, *flags, release="9db9ac46"):
     peer = f"127.0.0.1:2590{number}"
-    return Sample("9db9ac46/cluster.tar.gz", f"node{number}", "--peer", peer, *flags)
+    return Sample(f"{release}/cluster.tar.gz", f"node{number}", "--peer", peer, *flags)
 
 
 @contextmanager
-def two_of_three():
-    """Two of three members, so the format stays 14. The second one authenticates its clients."""
+def two_of_three(release="9db9ac46"):
+    """Two of three members, so the format stays the release's. The second one authenticates."""
     with ExitStack() as stack:
         # The samples have fixed ports, so the tests that start them take turns.
         ports = os.open(RELEASED, os.O_RDONLY)
         stack.callback(os.close, ports)
         fcntl.flock(ports, fcntl.LOCK_EX)
-        first, second = (stack.enter_context(it) for it in (member(1), member(2, "--auth")))
+        first = stack.enter_context(member(1, release=release))
+        second = stack.enter_context(member(2, "--auth", release=release))
         wait_for(lambda: first.attempt("sql", "CREATE SCHEMA IF NOT EXISTS up").returncode, 0)
         yield first, second
 

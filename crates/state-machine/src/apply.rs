@@ -177,7 +177,9 @@ pub fn apply(view: &dyn View, entry: &EntryRef<'_>) -> Result<Applied, ViewError
     if codec::BASE_FORMAT < format && catalog::format(view)? < format {
         draft.put_small(Table::Format, Key::empty(), &format);
         if codec::DEPENDENCY_FORMAT <= format && catalog::recorded_since(view)? == LogIndex::MAX {
-            let index = draft.index;
+            // No earlier format has conversions.
+            let has_unrecorded = catalog::format(view)? == codec::IDENTITY_FORMAT;
+            let index = if has_unrecorded { draft.index } else { LogIndex(0) };
             draft.put_small(Table::RecordedSince, Key::empty(), &index);
         }
     }

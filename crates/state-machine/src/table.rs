@@ -169,7 +169,7 @@ pub enum Table {
     Dependency = 76,
     /// All [`crate::catalog::ComputedColumn`]s, by dataset; absent without any. Latest only.
     ComputedColumn = 77,
-    /// The index that raised the cluster format to 15 or above: one key. Latest only.
+    /// The index from which every conversion is recorded: one key. Latest only.
     RecordedSince = 78,
 }
 

@@ -86,6 +86,8 @@ pub enum ErasureChange {
         seen: LogIndex,
         /// The rows to erase.
         targets: Vec<ErasureTarget>,
+        /// The places that may keep the rows, for the receipt.
+        unreached: Vec<String>,
     },
 }
 

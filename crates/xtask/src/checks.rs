@@ -142,7 +142,12 @@ fn selects_upgrade_tests(args: &[String]) -> Result<bool> {
     list.args(
         args.iter().filter(|arg| !["--no-capture", "--no-fail-fast"].contains(&arg.as_str())),
     );
-    let marks = ["rolling::slow::", "names_and_types_of_the_release", "connectors_of_release"];
+    let marks = [
+        "rolling::slow::",
+        "names_and_types_of_the_release",
+        "connectors_of_release",
+        "unrecorded_changes",
+    ];
     // Listing fails for other arguments that only a run accepts.
     Ok(child::output(&mut list).map_or(true, |tests| marks.iter().any(|it| tests.contains(it))))
 }

@@ -111,6 +111,11 @@ mod slow {
     }
 
     #[test]
+    fn erasure_restores() {
+        pytest(&["test_erasure_restores.py"]);
+    }
+
+    #[test]
     fn unrecorded_changes() {
         pytest(&["test_unrecorded_changes.py"]);
     }

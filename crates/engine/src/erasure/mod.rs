@@ -4,6 +4,7 @@
 //! The state has the stage of each erasure. The `erase` job of each member does what that stage
 //! needs and confirms it in the log, so any node may stop at any point.
 
+mod boundaries;
 mod changed_values;
 mod check;
 mod computed_keys;
@@ -14,12 +15,14 @@ mod leftovers;
 mod listing;
 mod lossy_casts;
 mod objects;
+mod obstacles;
 mod plan;
 pub(crate) mod progress;
 mod purge;
 pub(crate) mod queue;
 mod receipt;
 mod request;
+mod restores;
 mod rewrite;
 mod scope;
 mod stored_rows;

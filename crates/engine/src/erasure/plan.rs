@@ -9,7 +9,7 @@ use alluvium_types::{Command, ErasureChange, ErasureTarget, LogIndex};
 use arrow::array::RecordBatch;
 
 use super::Eraser;
-use super::computed_keys::check_computed_key;
+use super::obstacles::Search;
 use super::request::Request;
 use super::scope::{self, Covered, UsedKey, refusal};
 use super::stored_rows::{Source, may_have};
@@ -65,9 +65,11 @@ impl Eraser {
         if !families.iter().flatten().all(|table| has_one_key(table, &request)) {
             self.inventory.await_all_files(self.cx.applied(), false).await?;
         }
-        let mut targets = Vec::new();
+        let (mut targets, mut unreached) = (Vec::new(), Vec::new());
         for family in &families {
-            targets.extend(Box::pin(self.plan_family(family, &request, &named)).await?);
+            let (found, place) = Box::pin(self.plan_family(family, &request, &named)).await?;
+            targets.extend(found);
+            unreached.extend(place);
         }
         let derived = targets.iter().flat_map(|target| target.keys.iter().flatten());
         let bytes: usize = derived.map(|key| key.len().max(HASH_BYTES) + LENGTH_BYTES).sum();
@@ -92,29 +94,29 @@ impl Eraser {
                 ));
             }
         }
-        let change = self.first_step((&named, seen), (&tables, &request), targets).await?;
+        let change =
+            self.first_step((&named, seen), (&tables, &request), (targets, unreached)).await?;
         let command = Command::Erasure(change);
         self.proposer.check_format(&command).await?;
         Ok(Plan { command, request, tables, erased, seen })
     }
 
-    /// Returns the targets of a family, unless one of their values may be another row's.
+    /// Returns the targets of a family and what they may not reach, unless one of their values may
+    /// be another row's.
     async fn plan_family(
         &self,
         family: &[Covered],
         request: &Request,
         named: &Target,
-    ) -> Result<Vec<ErasureTarget>, Error> {
+    ) -> Result<(Vec<ErasureTarget>, Option<String>), Error> {
         Box::pin(self.check_casts(family, request)).await?;
         let targets = Box::pin(self.targets(family, request)).await?;
         let keys = UsedKey::all(&targets);
-        for &key in &keys {
-            check_computed_key(family, key, named.record.dataset)?;
-        }
-        let check = self.check_unrecorded(family, (&keys, request), named.record.dataset);
-        self.unless_assumed(Box::pin(check)).await?;
+        let search = Search { family, keys: &keys, request, named: named.record.dataset };
+        let computed = Box::pin(self.check_computed(&search)).await?;
+        let unrecorded = self.unless_assumed(Box::pin(self.check_unrecorded(&search))).await?;
         Box::pin(self.check_filled(family, request)).await?;
-        Ok(targets)
+        Ok((targets, computed.or(unrecorded)))
     }
 
     /// Returns the command that begins an erasure. During an upgrade an older one will do if it has
@@ -123,11 +125,12 @@ impl Eraser {
         &self,
         (named, seen): (&Target, LogIndex),
         (tables, request): (&[Covered], &Request),
-        targets: Vec<ErasureTarget>,
+        (targets, unreached): (Vec<ErasureTarget>, Vec<String>),
     ) -> Result<ErasureChange, Error> {
         let (dataset, salt) = (named.record.dataset, random_bytes());
-        let newest = ErasureChange::BeginWithTargets { dataset, salt, seen, targets };
-        if self.proposer.can_record_dependencies().await? {
+        let has_unreached = !unreached.is_empty();
+        let newest = ErasureChange::BeginWithTargets { dataset, salt, seen, targets, unreached };
+        if has_unreached || self.proposer.can_record_dependencies().await? {
             return Ok(newest);
         }
         for table in tables {

@@ -76,6 +76,7 @@ impl Covered {
         match (&self.branch, are_live) {
             // Its history is kept for the merge.
             (Some(_), _) => "drop it on the branch, or drop the branch",
+            (None, _) if self.record.dropped => "purge it",
             (None, true) => "delete its rows, compact it and expire its history, or purge it",
             (None, false) => "compact the table and expire its history, or purge it",
         }

@@ -1,5 +1,7 @@
 //! Reads all stored rows of a covered table, of its whole history, without changing anything.
 
+use std::collections::BTreeSet;
+
 use alluvium_materialize::{KeyBounds, read_delta, scan_file};
 use alluvium_state_machine::View;
 use alluvium_state_machine::catalog::{self, RowSelector};
@@ -91,6 +93,23 @@ pub(super) fn may_have(file: &FileRecord, selector: &RowSelector<'_>) -> bool {
 }
 
 impl Covered {
+    /// Returns whether it has rows that a truncation below an index may have removed.
+    pub(super) fn may_be_truncated_before(&self, until: LogIndex) -> bool {
+        // The inputs of a compaction name its file. The id of a truncation is at most a seal's.
+        let outputs = BTreeSet::from_iter(self.sources.iter().filter_map(|it| match it {
+            Source::File(file) if !matches!(file.content, FileContent::Seal { .. }) => {
+                Some(file.file)
+            }
+            Source::File(_) | Source::Delta { .. } => None,
+        }));
+        self.sources.iter().any(|it| match it {
+            Source::File(file) => {
+                file.reserved_by.is_some_and(|id| id.0 < until.0 && !outputs.contains(&id))
+            }
+            Source::Delta { index, is_live, .. } => !is_live && *index < until,
+        })
+    }
+
     /// Returns its sources, each with its schema.
     pub(super) fn rows(&self) -> Vec<(&Source, &Schema)> {
         self.sources.iter().filter_map(|it| Some((it, self.history.get(it.version())?))).collect()

@@ -1,14 +1,18 @@
-//! Refuses an erasure from relatives on both sides of a conversion below format 15, which records no
+//! Checks an erasure from relatives on both sides of a conversion below format 15, which records no
 //! `USING`. Comparing their rows proves nothing, since each may have updated them (ADR 0086).
 
 use std::collections::BTreeSet;
 
-use alluvium_state_machine::catalog::recorded_since;
-use alluvium_types::{DatasetKey, LogIndex, Rejection, Schema};
+use alluvium_state_machine::View;
+use alluvium_state_machine::catalog::{self, recorded_since};
+use alluvium_types::codec::IDENTITY_FORMAT;
+use alluvium_types::{LogIndex, Rejection, Schema};
 
 use super::Eraser;
 use super::changed_values::{Conversion, Row, SAMPLED_ROWS_MAX, Side};
+use super::obstacles::{Obstacle, Search};
 use super::request::Request;
+use super::restores::KeyChanges;
 use super::scope::{Covered, UsedKey};
 use super::unrecorded_merges::suspects;
 use crate::error::Error;
@@ -20,6 +24,22 @@ impl Conversion<'_> {
     /// Returns whether its table was cloned with it, so that its index is that of the clone.
     fn is_inherited(&self) -> bool {
         self.after.since == self.table.history.entries[0].since
+    }
+
+    /// Returns the conversion of an ancestor that it is a copy of, unless that table is purged.
+    fn original<'b>(
+        &'b self,
+        view: &dyn View,
+        family: &'b [Self],
+    ) -> Result<Option<&'b Self>, Error> {
+        if !self.is_inherited() {
+            return Ok(Some(self));
+        }
+        let source = catalog::clone_of(view, self.table.record.dataset)?.map(|it| it.source);
+        let is_source = |it: &&Self| {
+            Some(it.table.record.dataset) == source && it.after.version == self.after.version
+        };
+        family.iter().find(is_source).map_or(Ok(None), |it| it.original(view, family))
     }
 
     /// Returns whether it may have been made below an index. `family` has all of the same key.
@@ -39,13 +59,13 @@ impl Conversion<'_> {
 }
 
 impl Eraser {
-    /// Runs a check for an unrecorded conversion, unless the operator has ruled those out.
-    pub(super) async fn unless_assumed(
+    /// Runs a check for an unrecorded conversion, unless the operator or the format rules those out.
+    pub(super) async fn unless_assumed<T: Default>(
         &self,
-        check: impl Future<Output = Result<(), Error>>,
-    ) -> Result<(), Error> {
-        if self.assumes_stable_keys {
-            return Ok(());
+        check: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        if self.assumes_stable_keys || catalog::format(self.cx.view())? < IDENTITY_FORMAT {
+            return Ok(T::default());
         }
         let mut result = check.await;
         if let Err(Error::Rejected(Rejection::Illegal { reason, .. })) = &mut result {
@@ -54,40 +74,46 @@ impl Eraser {
         result
     }
 
-    /// Checks the conversions and merges of a family. The request has keys of the table `named`.
+    /// Checks the unrecorded conversions of a family. Returns what they leave unreached.
     pub(super) async fn check_unrecorded(
         &self,
-        family: &[Covered],
-        (keys, request): (&[UsedKey<'_>], &Request),
-        named: DatasetKey,
-    ) -> Result<(), Error> {
-        for &key in keys {
-            Box::pin(self.check_relatives(family, (key, request), named)).await?;
+        search: &Search<'_>,
+    ) -> Result<Option<String>, Error> {
+        let (mut obstacles, mut changes) = (Vec::new(), KeyChanges::default());
+        for &key in search.keys {
+            obstacles.extend(Box::pin(self.check_relatives(search, key, &mut changes)).await?);
         }
-        for branch in suspects(self.cx.view(), family)? {
-            self.inventory.await_all_files(self.cx.applied(), false).await?;
-            Box::pin(self.check_merge(family, &branch, (keys, request), named)).await?;
+        for merge in suspects(self.cx.view(), search.family)? {
+            obstacles.extend(Box::pin(self.compare_across(search, merge)).await?);
+            changes.add(merge.source, merge.at);
         }
-        Ok(())
+        let obstacles = Box::pin(self.with_restores(search, changes, obstacles)).await?;
+        self.decide(search, obstacles).await
     }
 
+    /// Returns the obstacles from the conversions of one key, and adds those to `changes`.
     async fn check_relatives(
         &self,
-        family: &[Covered],
-        (key, request): (UsedKey<'_>, &Request),
-        named: DatasetKey,
-    ) -> Result<(), Error> {
-        let since = recorded_since(self.cx.view())?;
+        search: &Search<'_>,
+        key: UsedKey<'_>,
+        changes: &mut KeyChanges,
+    ) -> Result<Vec<Obstacle>, Error> {
+        let Search { family, request, named, .. } = *search;
+        let (since, mut obstacles) = (recorded_since(self.cx.view())?, Vec::new());
         let all = Vec::from_iter(family.iter().flat_map(|it| Conversion::steps(it, key)));
         for conversion in &all {
             let &Conversion { table, after, .. } = conversion;
+            if !conversion.may_precede(since, &all) {
+                continue;
+            }
+            changes.add_conversion(self.cx.view(), search, (table, after.since))?;
             let has_new_keys = table.record.dataset == named
                 || table.sources.iter().any(|it| after.version <= it.version());
-            let keyed = key.keyed(table, &after.schema);
-            let Some(keyed) = keyed.filter(|_| has_new_keys && conversion.may_precede(since, &all))
-            else {
+            let Some(keyed) = key.keyed(table, &after.schema).filter(|_| has_new_keys) else {
                 continue;
             };
+            let original =
+                conversion.original(self.cx.view(), &all)?.filter(|_| conversion.is_inherited());
             for holder in family {
                 // Only the requested columns are compared with the table's own earlier rows.
                 let is_compared =
@@ -96,11 +122,22 @@ impl Eraser {
                     && conversion.earlier_rows(holder).iter().any(|it| key.selects(holder, it.1))
                     && !Box::pin(self.has_kept_rows(conversion, holder, request)).await?
                 {
-                    return Err(conversion.refusal(holder, &keyed));
+                    // A clone may have rewritten the rows that show it, and its source not.
+                    if let Some(original) = original
+                        && Box::pin(self.has_kept_rows(original, holder, request)).await?
+                    {
+                        continue;
+                    }
+                    let refusal = conversion.refusal(holder, &keyed);
+                    let has_history = !conversion.earlier_rows(table).is_empty();
+                    obstacles.push(Obstacle {
+                        refusal: Some(refusal),
+                        history_before: has_history.then_some(after.since),
+                    });
                 }
             }
         }
-        Ok(())
+        Ok(obstacles)
     }
 
     /// Returns whether a conversion is known to have written no rows, and so had no `USING`.

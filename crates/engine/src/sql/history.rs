@@ -2,6 +2,7 @@
 
 use alluvium_query::{HistoryStatement, Restore};
 use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::LineageRecord;
 use alluvium_types::{
     CatalogFault, Command, DatasetKey, LogIndex, Maintenance, Rejection, Role, Step,
 };
@@ -14,6 +15,14 @@ use crate::sql::intake::placed;
 use crate::sql::query::SqlExecutor;
 use crate::tables::appender::loader::LoadMode;
 use crate::tables::write::retry::STALE;
+
+/// Precedes the index in the source of a restore's lineage record. Erasures depend on it.
+const RESTORED_TO: &str = " AS OF ";
+
+/// Returns the index that a table was restored to, if the record is that of a restore.
+pub(crate) fn restored_index(record: &LineageRecord) -> Option<LogIndex> {
+    record.source.rsplit_once(RESTORED_TO)?.1.parse().ok().map(LogIndex)
+}
 
 impl SqlExecutor {
     pub(super) async fn execute_history(
@@ -49,7 +58,7 @@ impl SqlExecutor {
             return Ok(Written { index, count: lineage.map_or(0, |it| it.rows) });
         }
         let guard = self.guard_against_erasure((schema.0, name), *at)?;
-        let source = format!("{name} AS OF {at}");
+        let source = format!("{name}{RESTORED_TO}{at}");
         let mut loader =
             self.tables.loader(caller.clone(), name, LoadMode::Replace, &source).of_varying_rows();
         let target = loader.target().await?;

@@ -5,7 +5,7 @@ pub(crate) mod change_feed;
 mod clones;
 pub(crate) mod execute;
 pub(crate) mod held;
-mod history;
+pub(crate) mod history;
 mod indexes;
 pub(crate) mod intake;
 mod key_update;

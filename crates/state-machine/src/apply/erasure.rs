@@ -52,7 +52,10 @@ pub(super) fn apply(
                 body,
             );
         }
-        ErasureChange::BeginWithTargets { dataset, salt, seen, targets } => {
+        ErasureChange::BeginWithTargets { dataset, salt, seen, targets, unreached } => {
+            if !unreached.is_empty() {
+                note_unreached(draft, draft.index, unreached)?;
+            }
             return begin(draft, (*dataset, Coverage::Targets(targets, *seen)), *salt, body);
         }
         ErasureChange::Rewrite { erasure, dataset, file, generation, rows } => {
@@ -71,10 +74,7 @@ pub(super) fn apply(
         }
         ErasureChange::NoteUnreached { erasure, places } => {
             found(draft, *erasure, |_| true)?;
-            let mut all = catalog::unreached(draft.view(), *erasure)?;
-            all.extend(places.iter().cloned());
-            let key = Key::erasure_part(*erasure, ErasurePart::Unreached);
-            draft.put(Table::ErasurePart, key, &all)?;
+            note_unreached(draft, *erasure, places)?;
         }
         ErasureChange::NoteBackups { location } => {
             let (key, index) = (Key(location.clone().into_bytes()), draft.index);
@@ -84,6 +84,12 @@ pub(super) fn apply(
         }
     }
     Ok(Outcome::Maintained)
+}
+
+fn note_unreached(draft: &mut Draft<'_>, id: LogIndex, places: &[String]) -> Result<(), Stop> {
+    let mut all = catalog::unreached(draft.view(), id)?;
+    all.extend(places.iter().cloned());
+    draft.put(Table::ErasurePart, Key::erasure_part(id, ErasurePart::Unreached), &all)
 }
 
 fn wrong_stage(id: LogIndex) -> Stop {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use alluvium_types::{DatasetKey, LogIndex, SchemaVersion};
 
-use crate::record::NameRecord;
+use crate::record::{DatasetRecord, NameRecord};
 use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
@@ -19,6 +19,8 @@ pub struct FormerBranchTable {
     pub ended: LogIndex,
     /// Its last schema version. The versions themselves are pruned.
     pub schema_version: SchemaVersion,
+    /// The id that its next column would have had.
+    pub next_field: u32,
 }
 
 /// Returns all such tables.
@@ -48,9 +50,9 @@ pub fn former_branch_tables(view: &dyn View) -> Result<Vec<FormerBranchTable>, V
         if let Some(record) = super::dataset(view, dataset, LogIndex::MAX)?.filter(|it| it.dropped)
             && let Some(&ended) = ends.get(&dataset)
         {
-            let (started, schema_version) =
-                (LogIndex(dataset.incarnation.0), record.schema_version);
-            found.push(FormerBranchTable { source, started, ended, schema_version });
+            let DatasetRecord { schema_version, next_field, .. } = record;
+            let started = LogIndex(dataset.incarnation.0);
+            found.push(FormerBranchTable { source, started, ended, schema_version, next_field });
         }
     }
     Ok(found)

@@ -25,7 +25,9 @@ impl Workload {
                 let columns = schema.key_fields().into_iter().cloned().collect();
                 let targets = vec![ErasureTarget::new(catalog::root_of(view, dataset)?, columns)];
                 let (salt, seen) = ([7; 32], LogIndex(index.0 - 1));
-                let begin = ErasureChange::BeginWithTargets { dataset, salt, seen, targets };
+                let unreached = vec![format!("table {}", table.name)];
+                let begin =
+                    ErasureChange::BeginWithTargets { dataset, salt, seen, targets, unreached };
                 return Ok((Command::Erasure(begin), self.keys()));
             }
             let begin = match IDENTITY_FORMAT <= self.format && !self.prng.one_in(4) {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use alluvium_state_machine::catalog::{self, DatasetDefinition, TableState};
 use alluvium_state_machine::record::Properties;
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
     ColumnChange, Constraint, FieldId, LogIndex, Object, Property, Reshape, Schema, Step,
 };
@@ -148,7 +149,10 @@ impl Planner<'_> {
     fn unrecorded_keys(&self, branch: &TableState) -> Result<Vec<FieldId>, Error> {
         let view = self.executor.cx.view();
         let (until, mut found) = (catalog::recorded_since(view)?, Vec::new());
-        if until == LogIndex::MAX || until <= self.start.index {
+        // On a single node, this merge can be the entry that raises the format.
+        let can_record = until < LogIndex::MAX || self.executor.cx.is_single_node();
+        let has_conversions = IDENTITY_FORMAT <= catalog::format(view)?;
+        if !can_record || !has_conversions || until <= self.start.index {
             return Ok(found);
         }
         let Some(record) = catalog::dataset(view, branch.dataset, LogIndex::MAX)? else {
