@@ -54,21 +54,18 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
     steps.run("tests", || child::run(&mut nextest(extent, &python, &args)?));
     // Each of these uses one core.
     steps.concurrently(
-        |steps| steps.run("doc tests", || doc_tests(extent)),
+        |steps| {
+            steps.run("doc tests", || doc_tests(extent));
+            if is_all {
+                long_checks(steps, &python);
+            }
+        },
         |steps| steps.run("console in a browser", || console::test(&python, extent)),
     );
+    // These inject faults by the clock, and run alone.
     steps.run("jepsen", || jepsen::short_run(extent));
     if is_all {
-        steps.run("simulated transport", || {
-            commands::run_sim_transport(&["--kept", "--iterations=6"])
-        });
         steps.run("injected bugs: simulator and jepsen", jepsen::prove);
-        steps.run("injected bugs: tests", plants::prove);
-        steps.run("cargo-deny", || deny::run(&[]));
-        steps.run("packages", dist::check);
-        steps.run("deployment files", || deployment_files(&python));
-        steps.run("release workflow", dist::check_workflow);
-        steps.run("benchmark peers", bench_peers);
     }
     steps.conclude("test")
 }
@@ -95,6 +92,16 @@ fn static_checks(steps: &mut Steps) {
     steps.run("format", || child::run(&mut child::cargo(&["fmt", "--all", "--check"])?));
     steps.run("tidy", commands::tidy);
     steps.run("banned crates", deny::check_bans);
+}
+
+fn long_checks(steps: &mut Steps, python: &Path) {
+    steps.run("simulated transport", || commands::run_sim_transport(&["--kept", "--iterations=6"]));
+    steps.run("injected bugs: tests", plants::prove);
+    steps.run("cargo-deny", || deny::run(&[]));
+    steps.run("packages", dist::check);
+    steps.run("deployment files", || deployment_files(python));
+    steps.run("release workflow", dist::check_workflow);
+    steps.run("benchmark peers", bench_peers);
 }
 
 /// Builds the tests and reports lints; returns `None` if the build failed.
