@@ -13,6 +13,7 @@ OF_A_VIEW = "defines or drops a view; the features `view` and `restricted_user` 
 
 # The variants that need no row, each with the reason.
 EXEMPT = {
+    "ColumnChange::MaybeComputed": "only a merge across the upgrade from format 14 writes it",
     "Definition::ExpectTable": CONDITION,
     "Definition::ExpectView": CONDITION,
     "Definition::ExpectSchema": CONDITION,

@@ -19,6 +19,11 @@ REKEY = """ALTER TABLE @ ADD mail TEXT; UPDATE @ SET mail = note;
 WIDEN = "ALTER TABLE @ ALTER id TYPE BIGINT"
 SWAP = "CASE WHEN id < 3 THEN 3 - id ELSE id END"
 ADD_TWO = "ALTER TABLE @ ADD m INT; ALTER TABLE @ ADD n INT"
+NOTE = "ALTER TABLE @ ALTER note TYPE TEXT USING upper(note)"
+ORPHAN = """CREATE TABLE @_kept CLONE @; CREATE TABLE @_masked CLONE @;
+    UPDATE @_masked SET note = 'x'; DROP TABLE @ PURGE"""
+DUAL = "BEGIN; INSERT INTO @ VALUES (9, 'new'); INSERT INTO @_old VALUES (9, 'new'); COMMIT"
+MASK = "UPDATE @ SET note = 'x'"
 EXPIRED = {"same": "INT", "wider": "BIGINT", "other": "TEXT"}
 ON_MAIN = {table: SHIFT.format(new) for table, new in EXPIRED.items()} | {
     "purged": SHIFT.format("BIGINT"),
@@ -27,7 +32,15 @@ ON_MAIN = {table: SHIFT.format(new) for table, new in EXPIRED.items()} | {
         ALTER note TYPE TEXT USING upper(note)""",
     "widened": f"{WIDEN}; UPDATE @ SET note = 'BO' WHERE id = 2",
     "wide": f"{WIDEN}; CREATE TABLE @_masked CLONE @; UPDATE @_masked SET note = 'x'",
-    "noted": "ALTER TABLE @ ALTER note TYPE TEXT USING upper(note)",
+    "wide_gone": f"{WIDEN}; {ORPHAN}",
+    "wide_alone": f"DROP TABLE @_old PURGE; {WIDEN}; {ORPHAN}",
+    "wide_source": f"{WIDEN}; CREATE TABLE @_kept CLONE @; UPDATE @ SET note = 'x'",
+    "swapped_gone": f"{WIDEN} USING {SWAP}; {ORPHAN}",
+    "dual": f"{WIDEN} USING id + 1; {DUAL}; CREATE TABLE @_new CLONE @",
+    "dual_gone": f"{PLAIN_SHIFT}; {DUAL}; CREATE TABLE @_new CLONE @; DROP TABLE @ PURGE",
+    "pending": f"{PLAIN_SHIFT}; INSERT INTO @ VALUES (9, 'new')",
+    "unconverted": "SELECT 1",
+    "noted": NOTE,
     "rekeyed": f"DROP TABLE @_old PURGE; {UPPER}; {PLAIN_SHIFT}; {REKEY}",
 }
 ON_BRANCH = {
@@ -59,14 +72,27 @@ ON_BRANCH = {
     "abandoned_column": "ALTER TABLE @ ADD n INT",
     "early_combined": f"ALTER TABLE @ ADD n INT, ALTER id TYPE INT USING {SWAP}",
     "early_rewritten": PLAIN_SHIFT,
+    "early_wide": f"{WIDEN} USING {SWAP}",
+    "early_widened": WIDEN,
+    "early_masked": PLAIN_SHIFT,
+    "early_unwritten": f"ALTER TABLE @ ALTER id TYPE INT USING {SWAP}",
+    "early_narrow": PLAIN_SHIFT,
+    "late_masked": PLAIN_SHIFT,
     "late": SHIFT.format("BIGINT"),
     "late_same": SHIFT.format("INT"),
     "late_widened": WIDEN,
+    "late_noted": NOTE,
+    "late_partial": f"{WIDEN} USING {SWAP}",
+    "late_twice": NOTE,
 }
 RESTORED = {"shifted": PLAIN_SHIFT, "tripped": f"{SHIFT.format('TEXT')}; {WIDEN} USING id::bigint"}
 BEFORE_BRANCH = {
     "early_reused": "INSERT INTO @ VALUES (3, 'dee'); DELETE FROM @ WHERE id = 3",
     "early_middle": "DROP TABLE @ PURGE; CREATE TABLE @ CLONE @_old",
+    "early_masked": MASK,
+    "early_unwritten": MASK,
+    "early_narrow": "ALTER TABLE @ DROP note",
+    "late_masked": MASK,
     "abandoned_too": "DROP TABLE @_old PURGE",
     "early_twins": "UPDATE @ SET note = 'twin' WHERE id < 3",
     "abandoned": "INSERT INTO @ VALUES (6, 'cy'); INSERT INTO @_old VALUES (6, 'cy')",
@@ -95,9 +121,13 @@ def change_at_format_14(lake):
         RESTORE TABLE early_restored TO TAG unmerged; DROP TAG unmerged""")
     change_on_branch(lake, "abandoned", [it for it in ON_BRANCH if it.startswith("abandoned")])
     lake.run("DROP BRANCH abandoned")
-    change_on_branch(lake, "late", ["late", "late_same", "late_widened"])
+    change_on_branch(lake, "late", [it for it in ON_BRANCH if it.startswith("late")])
     for table, change in ON_MAIN.items():
-        lake.run(f"{CLONED}; {change}".replace("@", table))
+        lake.run(CLONED.replace("@", table))
+        if table == "wide_alone":
+            # Unsealed, its rows would get the widened type in each clone, and show nothing.
+            lake.server.cli("seal", table)
+        lake.run(change.replace("@", table))
     for table, change in RESTORED.items():
         before = lake.run(f"{CLONED}; DROP TABLE @_old PURGE".replace("@", table))
         script = f"{change}; CREATE TABLE @_new CLONE @; RESTORE TABLE @ TO {before}"
@@ -131,9 +161,15 @@ def lake():
     with two_of_three() as (node, _):
         lake = Lake(node)
         change_at_format_14(lake)
+        lake.open_branch = node.failure("erase", "late_same", "--key", "2")
+        lake.begun = {
+            table: node.cli("erase", table, "--key", key, "--no-wait")
+            for table, key in [("pending", "9"), ("unconverted", "2")]
+        }
         assert node.cli("status")["cluster_format"] == 14
         with member(3, "--assume-stable-keys") as third:
             wait_for(lambda: node.cli("status")["cluster_format"] > 14)
+            node.cli("sql", PLAIN_SHIFT.replace("@", "late_twice"), "--branch", "late")
             lake.run("MERGE BRANCH late; DROP BRANCH IF EXISTS late")
             lake.assuming = Lake(third)
             yield lake
@@ -304,7 +340,7 @@ def test_equal_rows_can_be_erased_together(lake):
     assert [row[0] for row in lake.rows("early_twins") + lake.rows("early_twins_old")] == [5, 5]
 
 
-@pytest.mark.parametrize("table", ["early_edited", "early_limited", "noted"])
+@pytest.mark.parametrize("table", ["early_edited", "early_limited", "noted", "late_noted"])
 def test_an_operator_can_state_that_no_key_was_computed(lake, table):
     assert "--assume-stable-keys" in lake.server.failure("erase", table, "--key", "2")
     lake.assuming.erase(table, "2")
@@ -313,7 +349,60 @@ def test_an_operator_can_state_that_no_key_was_computed(lake, table):
 
 def test_that_does_not_cover_a_recorded_conversion(lake):
     lake.run(f"{CLONED}; {PLAIN_SHIFT}".replace("@", "recorded"))
-    assert "changed together" in lake.assuming.server.failure("erase", "recorded", "--key", "2")
+    for table in "recorded", "late_twice":
+        assert "changed together" in lake.assuming.server.failure("erase", table, "--key", "2")
+
+
+def test_a_refusal_names_the_open_branch_that_has_converted_a_key(lake):
+    lake.run(f"{CLONED}; CREATE BRANCH trial".replace("@", "tried"))
+    lake.server.cli("sql", PLAIN_SHIFT.replace("@", "tried"), "--branch", "trial")
+    recorded = lake.server.failure("erase", "tried", "--key", "2")
+    lake.run("DROP BRANCH trial")
+    for refusal, branch in (lake.open_branch, "late"), (recorded, "trial"):
+        assert f'of branch "{branch}"' in refusal.replace("\\", "")
+        assert "merge or drop that branch" in refusal
+    lake.erase("tried", "2")
+    assert lake.rows("tried") == lake.rows("tried_old") == [(1, "ann"), (5, "cy")]
+
+
+def test_an_erasure_begins_at_format_14_and_its_receipt_names_the_rest(lake):
+    def tables_in(receipt):
+        return [it.split(",")[0] for it in receipt["unreached"] if it.startswith("table ")]
+
+    for table, named in ("pending", ["table pending"]), ("unconverted", []):
+        begun = lake.begun[table]
+        completed = lake.server.cli("erase", "status", str(begun["id"]), "--wait")
+        assert tables_in(begun) == tables_in(completed) == named
+    assert lake.rows("pending") == [(2, "ann"), (3, "bo"), (6, "cy")]
+    assert lake.rows("unconverted") == lake.rows("unconverted_old") == [(1, "ann"), (5, "cy")]
+    lake.run("DROP TABLE pending PURGE")
+    receipt = lake.server.cli("erase", "status", str(lake.begun["pending"]["id"]))
+    assert tables_in(receipt) == ["table pending_old"]
+
+
+@pytest.mark.parametrize(
+    "table", ["early_masked", "early_unwritten", "early_narrow", "late_masked", "late_partial"]
+)
+def test_a_key_may_have_moved_without_a_write(lake, table):
+    for _ in range(2):
+        assert "changed together" in lake.server.failure("erase", table, "--key", "2")
+        forget_history(lake, table)
+
+
+def test_one_entry_that_wrote_to_two_relatives_is_no_shared_row(lake):
+    forget_history(lake, "dual", "dual_new", "dual_gone_new")
+    for table in "dual", "dual_new", "dual_gone_new":
+        assert "changed together" in lake.server.failure("erase", table, "--key", "2")
+
+
+def test_rows_that_a_merged_widening_left_alone_prove_nothing_about_the_others(lake):
+    table = "early_wide"
+    lake.run(f"UPDATE {table} SET note = upper(note) WHERE id < 3")
+    forget_history(lake, table)
+    assert "by a merge" in lake.server.failure("erase", table, "--key", "2")
+    lake.erase(table, "5")
+    assert lake.rows(table) == [(1, "BO"), (2, "ANN")]
+    assert lake.rows(f"{table}_old") == [(1, "ann"), (2, "bo")]
 
 
 @pytest.mark.parametrize("table", ["early_updated", "early_filled"])
@@ -345,7 +434,7 @@ def test_the_conversion_of_another_column_hides_none_of_the_key(lake):
 def test_a_widened_key_is_no_obstacle(lake):
     forget_history(lake, "widened")
     lake.run("CREATE TABLE widened_new CLONE widened")
-    for table in "widened", "late_widened":
+    for table in "widened", "early_widened", "late_widened":
         lake.erase(table, "2")
         assert lake.rows(table) == lake.rows(f"{table}_old") == [(1, "ann"), (5, "cy")]
 
@@ -354,6 +443,24 @@ def test_neither_is_it_for_a_clone_that_has_rewritten_all_rows(lake):
     forget_history(lake, "wide_masked")
     assert lake.erase("wide", "2")["unreached"] == []
     assert lake.rows("wide_masked") == [(1, "x"), (5, "x")]
+
+
+@pytest.mark.parametrize(
+    ("table", "rewritten"),
+    [("wide_gone", "@_masked"), ("wide_alone", "@_masked"), ("wide_source", "@")],
+)
+def test_any_relative_can_show_that_a_widening_wrote_nothing(lake, table, rewritten):
+    rewritten = rewritten.replace("@", table)
+    forget_history(lake, rewritten)
+    assert lake.erase(rewritten, "2")["unreached"] == []
+    assert lake.rows(rewritten) == [(1, "x"), (5, "x")]
+    assert lake.rows(f"{table}_kept") == [(1, "ann"), (5, "cy")]
+
+
+def test_no_relative_shows_that_for_a_widening_with_using(lake):
+    forget_history(lake, "swapped_gone_masked")
+    for clone in "swapped_gone_masked", "swapped_gone_kept":
+        assert "swapped_gone_old" in lake.server.failure("erase", clone, "--key", "2")
 
 
 def test_only_grants_from_before_the_drop_cover_an_undropped_table(lake):

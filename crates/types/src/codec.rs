@@ -355,7 +355,12 @@ fn version_of_step(step: &Step) -> u16 {
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
         Step::CreateIndex(_, index) => index.format(),
         Step::Reshape(crate::Reshape {
-            change: Some(crate::ColumnChange::Enforced(_) | crate::ColumnChange::Computed(_)),
+            change:
+                Some(
+                    crate::ColumnChange::Enforced(_)
+                    | crate::ColumnChange::Computed(_)
+                    | crate::ColumnChange::MaybeComputed(_),
+                ),
             ..
         }) => DEPENDENCY_FORMAT,
         Step::Define(Definition::Sequence(_, crate::SequenceChange::ExpectNotPast(_))) => {

@@ -122,6 +122,9 @@ pub enum ColumnChange {
     /// Records that this entry gives a column values that are not just the old ones after a cast.
     /// It needs entry format 15.
     Computed(String),
+    /// Records that this merge brings rows that a branch has rewritten below format 15, which does
+    /// not show whether a `USING` computed the column. It needs entry format 15.
+    MaybeComputed(String),
 }
 
 impl Reshape {

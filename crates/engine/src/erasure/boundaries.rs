@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::{DatasetKey, KeyBlock, LogIndex, Schema};
+use alluvium_types::{DatasetKey, Field, KeyBlock, LogIndex, Schema};
 
 use super::Eraser;
 use super::changed_values::{Row, Side, common_columns};
@@ -103,6 +103,27 @@ impl<'a> Member<'a> {
         })
     }
 
+    fn may_be_later(&self) -> bool {
+        self.is_later || self.purged.is_some()
+    }
+
+    /// Returns whether its rows from before a boundary may differ in columns that are not compared.
+    fn has_more_columns(&self, boundary: Boundary, compared: &Schema) -> bool {
+        let history = &self.table.history;
+        let then = history.at(boundary.at).unwrap_or(&history.entries[0]);
+        self.table.rows().into_iter().any(|(source, schema)| {
+            let keys = self.table.with_requested(schema).map_or(0, |it| it.key_columns.len());
+            match self.is_later {
+                true => {
+                    let is_dropped =
+                        |own: &Field| then.schema.fields.iter().all(|it| it.id != own.id);
+                    source.version() < then.version && schema.fields.iter().any(is_dropped)
+                }
+                false => compared.fields.len() + keys < schema.fields.len(),
+            }
+        })
+    }
+
     fn may_have_removed(&self, key: &[u8]) -> bool {
         match &self.removed {
             Some(Removed::Keys(blocks)) => blocks.iter().any(|it| it.contains(key)),
@@ -162,28 +183,75 @@ impl Eraser {
         self.inventory.await_all_files(self.cx.applied(), false).await?;
         let members = family.iter().map(|it| Member::new(self.cx.view(), it, boundary, search));
         let mut members = members.collect::<Result<Vec<_>, _>>()?;
-        let Some(holder) = self.holder(&mut members, boundary, request).await? else {
-            return Ok(None);
-        };
+        let holder = self.holder(&mut members, boundary, request).await?;
         let compared = common_columns(family, &keyed);
+        let obstacle = |Member { table, is_later, .. }: &Member<'_>, history_before| {
+            let change = match boundary.cause {
+                Cause::Merge => {
+                    "together with their type by a merge, unless that branch was dropped,"
+                }
+                Cause::Restore => "by a RESTORE TABLE across a conversion",
+            };
+            let refusal = table.refusal(&format!(
+                "the values of {} or of a former key may have been changed {change} at index {at}, \
+                 and the table has rows from before that; {}",
+                listed(&keyed),
+                table.remedy(!is_later)
+            ));
+            Some(Obstacle { refusal: Some(refusal), history_before })
+        };
+        if boundary.cause == Cause::Merge
+            && let Some(holder) =
+                Box::pin(self.holder_behind_twins(&members, (boundary, &compared), request)).await?
+        {
+            return Ok(obstacle(&members[holder], Some(at)));
+        }
+        let Some(holder) = holder.map(|it| &members[it]) else { return Ok(None) };
         // Nothing tells whether the values of a former key were kept.
         if !search.uses_former_key()
             && Box::pin(self.keeps_rows(&members, (boundary, &compared), request)).await?
         {
             return Ok(Some(Obstacle::PASSED));
         }
-        let Member { table, ref removed, .. } = members[holder];
-        let change = match boundary.cause {
-            Cause::Merge => "together with their type by a merge, unless that branch was dropped,",
-            Cause::Restore => "by a RESTORE TABLE across a conversion",
-        };
-        let refusal = table.refusal(&format!(
-            "the values of {} or of a former key may have been changed {change} at index {at}, and \
-             the table has rows from before that; {}",
-            listed(&keyed),
-            table.remedy(removed.is_none())
-        ));
-        Ok(Some(Obstacle { refusal: Some(refusal), history_before: removed.as_ref().map(|_| at) }))
+        Ok(obstacle(holder, holder.removed.as_ref().map(|_| at)))
+    }
+
+    /// A merge writes nothing for a key that moves between two rows that are equal otherwise. If a
+    /// requested row has outlasted it beside such a twin, returns a member in which it differs.
+    async fn holder_behind_twins(
+        &self,
+        members: &[Member<'_>],
+        view @ (boundary, compared): (Boundary, &Schema),
+        request: &Request,
+    ) -> Result<Option<usize>, Error> {
+        let (mut earlier, mut newest) = (BTreeSet::new(), BTreeMap::<_, (u64, u128)>::new());
+        for (position, member) in members.iter().enumerate() {
+            let mut add = |row: Row, written| {
+                let is_before = written == Written::Before || !member.may_be_later();
+                let Some(key) = row.key.filter(|_| row.is_erased && is_before) else { return };
+                if member.may_be_later() && !member.may_have_removed(&key) {
+                    let last = newest.entry(key.clone()).or_default();
+                    *last = (row.index, row.rest).max(*last);
+                }
+                earlier.insert((key, row.rest, position));
+            };
+            self.read_written(member, view, request, &mut add).await?;
+        }
+        let differing = earlier.into_iter().filter_map(|(key, rest, position)| {
+            let &(_, kept) = newest.get(&key)?;
+            (rest != kept || members[position].has_more_columns(boundary, compared))
+                .then_some((kept, position))
+        });
+        let (holders, mut found) = (BTreeMap::from_iter(differing), None);
+        for member in members.iter().filter(|it| it.may_be_later() && !holders.is_empty()) {
+            let mut find = |row: Row, written| {
+                if !row.is_erased && written != Written::After {
+                    found = found.or(holders.get(&row.rest).copied());
+                }
+            };
+            self.read_written(member, view, request, &mut find).await?;
+        }
+        Ok(found)
     }
 
     /// Returns the member with rows from before a boundary, if that may have replaced rows.

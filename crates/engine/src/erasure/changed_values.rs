@@ -110,16 +110,15 @@ impl<'a> Conversion<'a> {
     }
 
     pub(super) fn refusal(&self, holder: &Covered, keyed: &Schema) -> Error {
-        let (columns, at) = (listed(keyed), self.after.since);
-        let change = format!("changed together with their type, at index {at}");
+        let when = if self.is_inherited() { "before" } else { "at" };
+        let change = format!(
+            "may have been changed together with their type, {when} index {}",
+            self.after.since
+        );
+        let branch = self.table.branch.as_ref().filter(|_| !self.is_inherited());
         match holder.record.dataset == self.table.record.dataset {
-            true => holder.ambiguity(&format!("the values of {columns} may have been {change}")),
-            false => holder.refusal(&format!(
-                "it has rows from before the values of {columns} in table \"{}\" may have been \
-                 {change}; {}",
-                self.table.record.name,
-                holder.remedy(true)
-            )),
+            true => holder.ambiguity(&format!("the values of {} {change}", listed(keyed))),
+            false => holder.predates((self.table, branch), keyed, &change, true),
         }
     }
 }

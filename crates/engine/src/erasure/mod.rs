@@ -16,6 +16,7 @@ mod listing;
 mod lossy_casts;
 mod objects;
 mod obstacles;
+mod older_receipts;
 mod plan;
 pub(crate) mod progress;
 mod purge;

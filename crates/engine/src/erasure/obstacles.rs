@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::{DatasetKey, LogIndex, Schema};
 
 use super::Eraser;
@@ -50,6 +51,15 @@ impl Obstacle {
     pub(super) const PASSED: Self = Self { refusal: None, history_before: None };
 }
 
+/// Returns the place of a receipt for the rows that a family may have under other keys.
+pub(super) fn other_keys_of(table: &DatasetRecord) -> String {
+    format!(
+        "table {}, its history and its related clones: rows under another key, if a conversion \
+         changed the key's values",
+        table.name
+    )
+}
+
 /// The index, key and [`Row::rest`] of some rows.
 type Versions = BTreeSet<(u64, Option<Vec<u8>>, u128)>;
 
@@ -75,11 +85,7 @@ impl Eraser {
             Some(_) | None => {}
         }
         let table = search.table(search.named).unwrap_or(&search.family[0]);
-        Ok(Some(format!(
-            "table {}, its history and its related clones: rows under another key, if a \
-             conversion changed the key's values",
-            table.record.name
-        )))
+        Ok(Some(other_keys_of(&table.record)))
     }
 
     /// Returns the rows with a requested key in the named table, and those in the other tables.

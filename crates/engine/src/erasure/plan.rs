@@ -120,7 +120,8 @@ impl Eraser {
     }
 
     /// Returns the command that begins an erasure. During an upgrade an older one will do if it has
-    /// the same result. Otherwise the newest is refused, with the members that cannot read it.
+    /// the same result; its receipt derives `unreached`. Otherwise the newest is refused, with the
+    /// members that cannot read it.
     async fn first_step(
         &self,
         (named, seen): (&Target, LogIndex),
@@ -128,9 +129,8 @@ impl Eraser {
         (targets, unreached): (Vec<ErasureTarget>, Vec<String>),
     ) -> Result<ErasureChange, Error> {
         let (dataset, salt) = (named.record.dataset, random_bytes());
-        let has_unreached = !unreached.is_empty();
         let newest = ErasureChange::BeginWithTargets { dataset, salt, seen, targets, unreached };
-        if has_unreached || self.proposer.can_record_dependencies().await? {
+        if self.proposer.can_record_dependencies().await? {
             return Ok(newest);
         }
         for table in tables {

@@ -6,8 +6,8 @@ use alluvium_state_machine::{RowValues, catalog};
 use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{CatalogFault, LogIndex, Rejection, Role, bucket_of};
 
-use super::Eraser;
 use super::progress::overlap;
+use super::{Eraser, older_receipts};
 use crate::error::Error;
 use crate::holders::Holder;
 
@@ -151,11 +151,12 @@ impl Eraser {
                     }
                 }
                 H::Records(RowValues::ErasureKeys) => places.extend(self.overtaken(id, record)?),
+                H::DataFiles => places.extend(older_receipts::unreached(view, id, record)?),
                 // They have fields of their own.
                 H::Backups => {}
                 H::Log | H::Snapshots | H::SetAside | H::MetadataFiles | H::Records(_) => {}
                 H::Readers | H::HeldResults | H::Caches | H::JobErrors | H::UserObjects => {}
-                H::DataFiles | H::DeltaLogs | H::LanceTables | H::UnfinishedObjects => {}
+                H::DeltaLogs | H::LanceTables | H::UnfinishedObjects => {}
             }
         }
         Ok(places.into_iter().collect())

@@ -82,11 +82,32 @@ impl Covered {
         }
     }
 
+    /// Returns the refusal for its rows from before another table converted a key. `change` says
+    /// when and how, and `branch` is the one on which that table did so.
+    pub(super) fn predates(
+        &self,
+        (table, branch): (&Self, Option<&String>),
+        key: &Schema,
+        change: &str,
+        are_live: bool,
+    ) -> Error {
+        let (place, remedy) = match branch.filter(|it| self.branch.as_ref() != Some(it)) {
+            Some(branch) => (format!(" of branch \"{branch}\""), "merge or drop that branch"),
+            None => (String::new(), self.remedy(are_live)),
+        };
+        self.refusal(&format!(
+            "it has rows from before the values of {} in table \"{}\"{place} {change}; {remedy}",
+            listed(key),
+            table.record.name
+        ))
+    }
+
     /// As [`Self::refusal`], for an obstacle in its history.
     pub(super) fn ambiguity(&self, reason: &str) -> Error {
-        let hint = match self.record.dropped {
-            true => "purge it",
-            false => "expire its history from before its key was changed, or purge it",
+        let hint = match (&self.branch, self.record.dropped) {
+            (Some(_), _) => "merge or drop the branch",
+            (None, true) => "purge it",
+            (None, false) => "expire its history from before its key was changed, or purge it",
         };
         self.refusal(&format!("{reason}; {hint}"))
     }
@@ -130,7 +151,11 @@ pub(super) fn families(
 }
 
 /// Returns the relatives of a table, whose version `keyed` has the request's columns as its key.
-fn family(view: &dyn View, anchor: &SchemaHistory, keyed: &Schema) -> Result<Family, Error> {
+pub(super) fn family(
+    view: &dyn View,
+    anchor: &SchemaHistory,
+    keyed: &Schema,
+) -> Result<Family, Error> {
     let mut tables = Vec::new();
     for listed in catalog::families(view, &[anchor.root])? {
         // The rows first, so that the history has the version of each.

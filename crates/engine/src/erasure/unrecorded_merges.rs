@@ -9,11 +9,16 @@ use alluvium_state_machine::catalog::{self, FormerBranchTable, SchemaEntry};
 use alluvium_types::{DatasetKey, LogIndex};
 
 use super::boundaries::{Boundary, Cause};
-use super::scope::Covered;
+use super::changed_values::Conversion;
+use super::scope::{Covered, UsedKey};
 use crate::error::Error;
 
 /// Returns the ends of branches that may have been merges with such a conversion.
-pub(super) fn suspects(view: &dyn View, family: &[Covered]) -> Result<Vec<Boundary>, Error> {
+pub(super) fn suspects(
+    view: &dyn View,
+    family: &[Covered],
+    keys: &[UsedKey<'_>],
+) -> Result<Vec<Boundary>, Error> {
     let (since, mut sources) = (catalog::recorded_since(view)?, BTreeSet::new());
     for table in family {
         sources.extend([table.history.root, table.record.dataset]);
@@ -32,7 +37,7 @@ pub(super) fn suspects(view: &dyn View, family: &[Covered]) -> Result<Vec<Bounda
     };
     let has_unknown_version = |branch: &FormerBranchTable| {
         let source = family.iter().find(|it| it.record.dataset == branch.source);
-        source.map_or(1, |it| explained_version(branch, it)) < branch.schema_version.0
+        source.map_or(1, |it| explained_version(branch, it, keys)) < branch.schema_version.0
     };
     let mut found = Vec::new();
     for branch in catalog::former_branch_tables(view)? {
@@ -48,9 +53,14 @@ pub(super) fn suspects(view: &dyn View, family: &[Covered]) -> Result<Vec<Bounda
 }
 
 /// Returns the schema version that the table of a branch has reached without converting a key.
-fn explained_version(branch: &FormerBranchTable, source: &Covered) -> u32 {
+fn explained_version(branch: &FormerBranchTable, source: &Covered, keys: &[UsedKey<'_>]) -> u32 {
     let entries = &source.history.entries;
     let Some(base) = entries.iter().rfind(|it| it.since <= branch.started) else { return 1 };
+    // The version that widened a key may have had a `USING`, and the rows that it left alone remain.
+    let mut steps = keys.iter().flat_map(|key| Conversion::steps(source, *key));
+    if steps.any(|it| it.after.since == branch.ended && it.before.schema != it.after.schema) {
+        return base.version.0;
+    }
     let is_merged =
         |it: &[SchemaEntry]| it[1].since == branch.ended && it[0].schema != it[1].schema;
     // Ids only rise, so the base's next one was at most that of any column that was added later.

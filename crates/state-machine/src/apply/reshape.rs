@@ -36,7 +36,7 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Reshape) -> Result<(),
     let mut schema = catalog::schema(draft.view(), dataset, table.schema_version, LogIndex::MAX)?;
     let mut own = catalog::properties(draft.view(), &Object::Dataset(dataset))?;
     match &command.change {
-        None | Some(ColumnChange::Computed(_)) => {}
+        None | Some(ColumnChange::Computed(_) | ColumnChange::MaybeComputed(_)) => {}
         Some(ColumnChange::Rename { column, to, texts }) => {
             return rename(draft, &table, (column, to), texts);
         }
@@ -67,10 +67,13 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Reshape) -> Result<(),
     let object = Object::Dataset(dataset);
     properties::put(draft, &object, &own)?;
     let version = evolve::replace_schema(draft, table, &schema, next_field)?;
-    if let Some(ColumnChange::Computed(column)) = &command.change {
+    if let Some(ColumnChange::Computed(column) | ColumnChange::MaybeComputed(column)) =
+        &command.change
+    {
         let mut all = catalog::computed_columns(draft.view(), dataset)?;
         let column = field_of(&mut schema, column)?.id;
-        all.push(catalog::ComputedColumn { column, version, at: draft.index });
+        let is_certain = matches!(command.change, Some(ColumnChange::Computed(_)));
+        all.push(catalog::ComputedColumn { column, version, at: draft.index, is_certain });
         draft.put(Table::ComputedColumn, Key::dataset(dataset), &all)?;
     }
     if let Some(ColumnChange::Type(..)) = command.change {

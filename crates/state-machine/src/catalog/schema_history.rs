@@ -31,6 +31,8 @@ pub struct ComputedColumn {
     pub version: SchemaVersion,
     /// The index of the conversion.
     pub at: LogIndex,
+    /// False for a merge of a branch that may have made the conversion below format 15.
+    pub is_certain: bool,
 }
 
 /// Returns the conversions of a table that computed a column, since format 15.

@@ -39,8 +39,11 @@ impl Workload {
                     is_on if DEPENDENCY_FORMAT <= self.format && index.0.is_multiple_of(3) => {
                         ColumnChange::Enforced(is_on)
                     }
-                    _ if DEPENDENCY_FORMAT <= self.format && index.0.is_multiple_of(5) => {
-                        ColumnChange::Computed(column())
+                    is_on if DEPENDENCY_FORMAT <= self.format && index.0.is_multiple_of(5) => {
+                        match is_on {
+                            true => ColumnChange::Computed(column()),
+                            false => ColumnChange::MaybeComputed(column()),
+                        }
                     }
                     is_on => ColumnChange::Nullable(column(), is_on),
                 });

@@ -18,6 +18,9 @@ pub(super) fn reshape(Reshape { dataset, change }: &Reshape, name_of: TableNames
         }
         Some(ColumnChange::Type(column, to)) => format!("{table}: change {column:?} to {to}"),
         Some(ColumnChange::Computed(column)) => format!("{table}: compute {column:?}"),
+        Some(ColumnChange::MaybeComputed(column)) => {
+            format!("{table}: possibly compute {column:?}")
+        }
         Some(ColumnChange::Key { columns, .. }) => {
             format!("{table}: set key ({})", columns.join(", "))
         }

@@ -132,13 +132,16 @@ impl Planner<'_> {
     ) -> Result<(), Error> {
         let mut computed = catalog::computed_columns(self.executor.cx.view(), branch.dataset)?;
         computed.retain(|it| self.start.index < it.at && it.at <= self.at);
-        let mut computed = BTreeSet::from_iter(computed.iter().map(|it| it.column));
-        computed.extend(self.unrecorded_keys(branch)?);
-        for column in computed {
+        let computed = BTreeSet::from_iter(computed.iter().map(|it| it.column));
+        let unrecorded = BTreeSet::from_iter(self.unrecorded_keys(branch)?);
+        for &column in computed.union(&unrecorded) {
             if let Some(field) =
                 field_of(&columns.base, column).and(field_of(&columns.merged, column))
             {
-                let change = Some(ColumnChange::Computed(field.name.clone()));
+                let change = Some(match computed.contains(&column) {
+                    true => ColumnChange::Computed(field.name.clone()),
+                    false => ColumnChange::MaybeComputed(field.name.clone()),
+                });
                 self.push(Step::Reshape(Reshape { dataset: main.dataset, change }), report)?;
             }
         }
