@@ -158,6 +158,27 @@ impl Proposer {
         }
     }
 
+    /// Repeats an idempotent proposal while its outcome is unknown, for as long as an election can
+    /// take. Until then, even a second attempt can reach the leader that is failing.
+    pub(crate) async fn until_known<T, F>(&self, propose: impl Fn() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let mut first_failure_ns = None;
+        loop {
+            match propose().await {
+                Err(Error::Raft(RaftError::Ambiguous)) => {}
+                outcome => return outcome,
+            }
+            let now_ns = self.cx.clock.monotonic_ns();
+            let waited = now_ns.saturating_sub(*first_failure_ns.get_or_insert(now_ns));
+            if self.leader_timeout() <= Duration::from_nanos(waited) || self.cx.is_stopping() {
+                return Err(Error::Raft(RaftError::Ambiguous));
+            }
+            tokio::time::sleep(TRY_AGAIN).await;
+        }
+    }
+
     fn leader_timeout(&self) -> Duration {
         self.cx.heartbeats(LEADER_TIMEOUT_HEARTBEATS).max(LEADER_TIMEOUT_MIN)
     }

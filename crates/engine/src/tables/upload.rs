@@ -302,13 +302,12 @@ impl Upload {
 
     async fn send(&mut self, command: Command, body: &[u8]) -> Result<(LogIndex, Outcome), Error> {
         self.active_ns = self.proposer.cx.clock.monotonic_ns();
-        let mut sent = self.proposer.propose(&self.actor, command.clone(), body).boxed().await;
-        // The leader failed with the entry in flight. Only a reservation must not be applied twice.
-        let is_unknown = matches!(sent, Err(Error::Raft(alluvium_raft::Error::Ambiguous)));
-        let can_repeat = !matches!(command, Command::Maintenance(Maintenance::Reserve { .. }));
-        if is_unknown && can_repeat && !self.proposer.cx.is_stopping() {
-            sent = self.proposer.propose(&self.actor, command, body).boxed().await;
-        }
+        let propose = || self.proposer.propose(&self.actor, command.clone(), body).boxed();
+        // Only a reservation must not be applied twice.
+        let sent = match matches!(command, Command::Maintenance(Maintenance::Reserve { .. })) {
+            true => propose().await,
+            false => self.proposer.until_known(propose).boxed().await,
+        };
         match sent {
             Ok(response) => Ok((response.index, response.outcome)),
             Err(Error::Rejected(Rejection::Upload { reason: UploadFault::NotFound, .. })) => {
