@@ -258,7 +258,12 @@ def completed(lake: Lake, erasure_id: int) -> dict:
         status = lake.get(f"/erasures/{erasure_id}")
         return status["state"] == "complete" and status
 
-    return poll(f"erasure {erasure_id} is complete", receipt)
+    try:
+        return poll(f"erasure {erasure_id} is complete", receipt)
+    except Mismatch as failure:
+        status = lake.get(f"/erasures/{erasure_id}")
+        detail = f"{failure}; it is {status['state']}: {status.get('progress')}"
+        raise Mismatch(failure.kind, f"{detail}\n{lake.describe_nodes()}") from None
 
 
 @feature

@@ -3,6 +3,7 @@
 import http.client
 import json
 import re
+import shutil
 import socket
 import struct
 import subprocess
@@ -244,3 +245,24 @@ def test_the_scrub_and_an_offline_verify_read_a_dropped_table(serve):
     ended = subprocess.run(words, capture_output=True, text=True, check=False, **node.options)
     assert ended.returncode != 0
     assert "people (dropped, not purged)" in ended.stdout + ended.stderr
+
+
+def test_one_failure_to_delete_a_delta_log_delays_no_erasure_of_a_clone(serve):
+    node = serve()
+    node.sql("CREATE TABLE gone (id INT)", "INSERT INTO gone VALUES (1)")
+    node.cli("seal", "gone")
+    wait_for(lambda: any(node.data.rglob("_delta_log/*.json")))
+    [log] = node.data.rglob("_delta_log")
+    obstacle = log / "_last_checkpoint"
+    obstacle.unlink(missing_ok=True)
+    (obstacle / "directory").mkdir(parents=True)
+    node.sql("DROP TABLE gone")
+    wait_for(lambda: "could not delete the Delta Lake export" in node.log.read_text())
+    shutil.rmtree(obstacle)
+    node.sql("CREATE TABLE t (id INT PRIMARY KEY)", "INSERT INTO t VALUES (1), (2)")
+    node.cli("seal", "t")
+    node.sql("CREATE TABLE copy CLONE t")
+    erasure = str(node.cli("erase", "t", "--key", "1", "--no-wait")["id"])
+    wait_for(lambda: node.cli("erase", "status", erasure)["state"], "complete")
+    assert node.rows("SELECT id FROM copy") == [(2,)]
+    assert list(log.glob("*.json")) == []

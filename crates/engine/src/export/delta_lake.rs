@@ -24,8 +24,10 @@ use crate::files::inventory::FileInventory;
 use crate::job_runner::{Job, JobRunner};
 use crate::log::proposer::Proposer;
 
-/// How long what is left of dropped datasets stays when a bucket did not let it go.
-const TIDY_AGAIN: Duration = Duration::from_secs(300);
+/// The pause after the Delta log of a dropped table could not be deleted. It doubles with each
+/// failure. It starts short, because the erasure of any clone waits for the next attempt.
+const TIDY_PAUSE_MIN: Duration = Duration::from_secs(1);
+const TIDY_PAUSE_MAX: Duration = Duration::from_secs(300);
 const BUDGET: Budget =
     Budget { format: "Delta Lake", factor: 20, rest_max: Duration::from_secs(20) };
 
@@ -55,6 +57,8 @@ struct Writer {
     cleanup: Cleanup,
     /// When buckets may be tidied again, by the monotonic clock.
     tidies_from_ns: u64,
+    /// The pause after the last attempt; zero if that succeeded.
+    tidy_pause: Duration,
 }
 
 impl Writer {
@@ -91,8 +95,13 @@ impl Writer {
             // Its manifest is deleted below, and an undrop may come before it is forgotten.
             table.repair(Repair::LastCheckpoint);
         }
-        if self.tidies_from_ns <= now && !self.hide_dropped(exporter, &live).await {
-            self.tidies_from_ns = now.saturating_add(nanos(TIDY_AGAIN));
+        if self.tidies_from_ns <= now {
+            self.tidy_pause = match self.hide_dropped(exporter, &live).await {
+                true => Duration::ZERO,
+                false => (self.tidy_pause * 2).clamp(TIDY_PAUSE_MIN, TIDY_PAUSE_MAX),
+            };
+            let ended = exporter.cx.clock.monotonic_ns();
+            self.tidies_from_ns = ended.saturating_add(nanos(self.tidy_pause));
         }
         if let Err(error) = Box::pin(self.cleanup.run(exporter, &manifests)).await {
             tracing::info!(error = error_chain(&error), "could not list the buckets");
