@@ -399,7 +399,14 @@ async fn museum_m29_clones_and_branches_equal_their_model() {
 mod slow {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn clones_and_branches_equal_their_model_with_more_seeds() {
-        for seed in 2..10 {
+        for seed in 2..6 {
+            super::run_seed(seed, 400).await;
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn clones_and_branches_equal_their_model_with_yet_more_seeds() {
+        for seed in 6..10 {
             super::run_seed(seed, 400).await;
         }
     }
