@@ -1,6 +1,6 @@
 """Compares the PostgreSQL dialect with PostgreSQL: names, types and values.
 
-Each line of dialect.sql runs on both, and must succeed or fail on both.
+Each line of dialect.sql and writes.sql runs on both, and must succeed or fail on both.
 """
 
 import argparse
@@ -58,7 +58,8 @@ def main():
     parser.add_argument("--binary", type=Path, required=True, help="the alluvium binary")
     parser.add_argument("zones", nargs="+", help="each as the operand of SET TIME ZONE")
     options = parser.parse_args()
-    lines = Path(__file__).with_suffix(".sql").read_text().splitlines()
+    files = [Path(__file__).with_name(name) for name in ("dialect.sql", "writes.sql")]
+    lines = [line for file in files for line in file.read_text().splitlines()]
     script = [(line, None) for line in lines if not line.startswith("--")]
     failures = 0
     with Postgres() as postgres, Alluvium(options.binary) as alluvium:

@@ -419,6 +419,8 @@ impl QueryEngine {
             // The share goes with the work: planning that nobody waits for any more still counts.
             on_planning_thread(move || async move {
                 let pool = PoolCell::default();
+                let write = Box::pin(planner.explained_write(&sql, &scope, memory_bytes)).await?;
+                let sql = write.unwrap_or(sql);
                 let batches = planner.start(&sql, &scope, memory_bytes, &pool).await?;
                 // An error means that the reader has gone, which the task hears, too.
                 drop(planned.send(batches.schema()));

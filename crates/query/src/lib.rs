@@ -135,6 +135,7 @@ mod metrics;
 // Errors, their messages and their SQLSTATEs.
 mod error;
 
+pub use alluvium_sql::statement::{Action, ActionKind, EXISTING_TABLE, PROPOSED_TABLE};
 pub use catalog::postgres::cursors::CursorInfo;
 pub use catalog::postgres::types::sql_type_name;
 pub use changes::cursor::FeedCursor;
@@ -163,7 +164,7 @@ pub use request::{CancelToken, Cancelled, QueryRequest};
 pub use scan::local_files::{FileBatches, FileOpener, LocalFile};
 pub use search::description::{IndexInfo, SearchTarget};
 pub use snapshot::effects::{Counter, Effects, LockCall};
-pub use snapshot::uncommitted::BoundColumns;
+pub use snapshot::uncommitted::{BoundColumns, IntermediateTable};
 pub use snapshot::uncommitted::{ChangedRows, Part, Pending, SessionNames};
 pub use sources::{BucketSource, JobReport, Sources, SystemSource};
 pub use spill::hash_join::{HashJoin, Pairing};
@@ -183,12 +184,9 @@ pub use statement::index::tuning::{EVALUATION_COLUMNS, evaluated_key};
 pub use statement::index::{IndexStatement, Missed};
 pub use statement::key_update::KeyUpdate;
 pub use statement::literal_insert::LiteralInsert;
-pub use statement::modify::{
-    Action, ActionKind, Modification, RETURNED_TABLE, SOURCE_TABLE, Source, TARGET_TABLE,
-};
 pub use statement::scans::Scan;
 pub use statement::view_sql::NewView;
-pub use statement::with_writes::Steps;
-pub use statement::{Change, NewRows, NewTable};
+pub use statement::writes::{Modification, NewRows, Returning, Step, Work};
+pub use statement::{Change, NewTable};
 pub use stats::{LockedRows, QueryStats};
 pub use system::{failure_rows, failures_in};

@@ -3,7 +3,7 @@
 use crate::cache::file_statistics::FileStatistics;
 use crate::mode::SqlMode;
 use crate::parse::statement::Statement;
-use crate::snapshot::uncommitted::BoundColumns;
+use crate::snapshot::uncommitted::IntermediateTable;
 use datafusion::sql::sqlparser::ast::Query;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -48,7 +48,7 @@ pub(crate) struct QueryScope {
     /// The index at which its names are resolved: `at`, or the present if all of it reads the past.
     pub(crate) names_at: LogIndex,
     pub(crate) mode: SqlMode,
-    /// The text of the write that is being analyzed.
+    /// The text of the statement that is being analyzed.
     pub(crate) text: Arc<str>,
     /// The view whose query is being planned, if one is.
     pub(crate) within: Option<Arc<WithinView>>,
@@ -104,7 +104,7 @@ pub(crate) struct WithinView {
 }
 
 impl QueryScope {
-    /// Returns a query as a part of the write that is being analyzed.
+    /// Returns a query as a part of the DDL that is being analyzed.
     pub(crate) fn derive(&self, query: Query) -> Statement {
         Statement::of_query(&self.text, query)
     }
@@ -128,9 +128,9 @@ impl QueryScope {
     }
 
     /// Returns the same scope with an empty table that only this statement has.
-    pub(crate) fn with_table(&self, name: &str, columns: BoundColumns) -> Arc<Self> {
+    pub(crate) fn with_table(&self, table: &IntermediateTable) -> Arc<Self> {
         let mut pending = Pending::clone(&self.pending);
-        pending.bind(name, columns, self.at, Spool::default());
+        pending.bind(&table.name, table.columns.clone(), self.at, Spool::default());
         Arc::new(Self { pending: Arc::new(pending), ..self.clone() })
     }
 

@@ -32,6 +32,7 @@ pub(crate) mod text_search;
 mod untyped;
 mod windows;
 mod with;
+pub(crate) mod writes;
 
 use alluvium_types::Dialect;
 use std::collections::BTreeSet;
@@ -102,6 +103,7 @@ struct Binder<'a> {
     ctes: Vec<with::Cte>,
     referenced: BTreeSet<String>,
     stars: Vec<StarExpansion>,
+    write: writes::Context,
 }
 
 /// Binds a query.
@@ -114,14 +116,8 @@ pub fn bind_query(
     options: Options,
 ) -> Result<Bound> {
     let mut binder = Binder::new(catalog, options);
-    let mut output = binder.query(query)?;
-    if !output.is_sorted {
-        output.rel.add(Op::Sort, std::mem::take(&mut output.order));
-    }
-    let list = output.items.into_iter().map(|item| binder.result_column(&item.name, item.expr));
-    let rel = Op::Project(list.collect()).over([output.rel]);
-    let Binder { catalog, mut columns, mut copies, referenced, stars, .. } = binder;
-    let rel = Decorrelator { catalog, columns: &mut columns, copies: &mut copies }.rel(rel)?;
+    let rel = binder.query(query).and_then(|output| binder.result(output))?;
+    let Binder { columns, referenced, stars, .. } = binder;
     Ok(Bound { rel, columns, referenced, stars })
 }
 
@@ -160,7 +156,22 @@ impl<'a> Binder<'a> {
             ctes: Vec::new(),
             referenced: BTreeSet::new(),
             stars: Vec::new(),
+            write: writes::Context::default(),
         }
+    }
+
+    fn decorrelator(&mut self) -> Decorrelator<'_> {
+        Decorrelator { catalog: self.catalog, columns: &mut self.columns, copies: &mut self.copies }
+    }
+
+    /// Returns a query as the root of a plan: sorted, with the names of its result, and decorrelated.
+    fn result(&mut self, mut output: query::Output) -> Result<Rel> {
+        if !output.is_sorted {
+            output.rel.add(Op::Sort, std::mem::take(&mut output.order));
+        }
+        let list = output.items.into_iter().map(|item| self.result_column(&item.name, item.expr));
+        let rel = Op::Project(list.collect()).over([output.rel]);
+        self.decorrelator().rel(rel)
     }
 
     /// Adds a column of the current query, with the type of a value.

@@ -1,12 +1,13 @@
 //! What the binder needs from a query engine.
 
-use alluvium_types::TextFormat;
+use alluvium_types::{Constraint, TextFormat};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use sqlparser::ast;
 
 use crate::columns::Columns;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::expr::Expr;
+use crate::rel::Rel;
 
 /// One use of a table, a view or a table function.
 #[derive(Debug, Clone)]
@@ -52,4 +53,44 @@ pub trait Catalog {
 
     /// Returns the name of a result column without an alias, in a query at this nesting level.
     fn name_of(&self, expr: &Expr, columns: &Columns, level: usize) -> Option<String>;
+
+    /// Returns what a write needs besides. A catalog for queries refuses.
+    fn for_writes(&mut self) -> Result<&mut dyn WriteCatalog> {
+        Err(Error::NotAQuery { statement: "a write" })
+    }
+}
+
+/// The definitions of the tables that a statement changes, each by its [`Table::id`].
+pub trait WriteCatalog {
+    fn definition(&self, table: usize) -> Result<Definition>;
+
+    /// Returns the default of a column, or NULL, with its names folded.
+    fn default_value(&mut self, table: usize, column: &str) -> Result<ast::Expr>;
+
+    /// Returns the primary key, and then the unique constraints.
+    fn unique_keys(&self, table: usize) -> Result<Vec<Constraint>>;
+
+    /// Adds a table that the engine fills while the statement runs.
+    fn intermediate(&mut self, table: Intermediate<'_>, columns: &Columns) -> Result<Table>;
+}
+
+/// What a write needs to know of its target, besides the columns.
+#[derive(Debug, Clone, Default)]
+pub struct Definition {
+    /// Its name in the catalog.
+    pub name: String,
+    /// The columns that are computed from others.
+    pub generated: Vec<String>,
+    /// The columns that are `GENERATED ALWAYS AS IDENTITY`.
+    pub identities: Vec<String>,
+}
+
+/// A table without a key for the rows that pass from one plan of a statement to another.
+#[derive(Debug, Clone, Copy)]
+pub struct Intermediate<'a> {
+    pub name: &'a str,
+    /// The table whose columns it begins with.
+    pub like: Option<usize>,
+    /// A plan, and the number of its last columns that follow.
+    pub further: Option<(&'a Rel, usize)>,
 }

@@ -167,11 +167,7 @@ impl Decorrelator<'_> {
                 aggregate.sets.iter_mut().for_each(|set| set.extend(keys));
             }
             Op::Window(calls) => {
-                for (_, Expr { kind, args }) in calls {
-                    let Kind::Window(call) = kind else { continue };
-                    let end = args.len() - call.order.len();
-                    args.splice(end..end, values());
-                }
+                calls.iter_mut().for_each(|(_, call)| call.add_partition(keys.iter().copied()));
             }
             Op::Limit { offset, count } => {
                 let order = take_order(&mut input);

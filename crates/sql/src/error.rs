@@ -1,5 +1,7 @@
 //! Why a statement cannot be bound.
 
+use sqlparser::tokenizer::Location;
+
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 #[derive(Debug, thiserror::Error)]
@@ -7,9 +9,13 @@ pub enum Error {
     /// The statement has no meaning.
     #[error("{message}")]
     Invalid { message: String },
-    /// A literal is not of the form that its type requires.
+    /// A literal is not of the form that its type requires, or the clauses of a write do not fit.
     #[error("{message}")]
     Malformed { message: String },
+    #[error("{message}")]
+    Syntax { message: &'static str, location: Location },
+    #[error("{message}")]
+    Refused { sqlstate: &'static str, message: String },
     /// `what` may end in a hint, after a semicolon.
     #[error("not supported: {what}")]
     Unsupported { what: String },
@@ -26,6 +32,10 @@ pub enum Error {
 
 pub(crate) fn invalid<T>(message: impl Into<String>) -> Result<T> {
     Err(Error::Invalid { message: message.into() })
+}
+
+pub(crate) fn malformed<T>(message: impl Into<String>) -> Result<T> {
+    Err(Error::Malformed { message: message.into() })
 }
 
 pub(crate) fn unsupported<T>(what: impl Into<String>) -> Result<T> {

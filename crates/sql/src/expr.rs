@@ -227,6 +227,14 @@ impl Expr {
         }
     }
 
+    /// Adds partition keys to a window function.
+    pub(crate) fn add_partition(&mut self, keys: impl IntoIterator<Item = ColumnId>) {
+        if let Kind::Window(call) = &self.kind {
+            let end = self.args.len() - call.order.len();
+            self.args.splice(end..end, keys.into_iter().map(Self::from));
+        }
+    }
+
     pub(crate) fn unary(self, op: Unary) -> Self {
         Kind::Unary(op).of([self])
     }

@@ -1,8 +1,9 @@
 //! The SQL binder: from a syntax tree to relational operators without names or correlation.
 //!
 //! [`bind_query`] resolves every name to a [`ColumnId`] by PostgreSQL's scope rules, and turns each
-//! correlated subquery into joins. It refuses a clause that it does not implement. The crate knows
-//! no query engine: tables, functions and their types come from a [`Catalog`] (ADR 0066).
+//! correlated subquery into joins. [`bind_write`] does the same for a statement that changes rows.
+//! Both refuse a clause that they do not implement. The crate knows no query engine: tables,
+//! functions and their types come from a [`Catalog`] (ADR 0066).
 //!
 //! Identifiers must already be folded, and are compared exactly. Binding recurses as deep as the
 //! statement nests.
@@ -17,14 +18,18 @@ mod error;
 mod expr;
 pub mod markers;
 mod rel;
+pub mod statement;
+#[cfg(test)]
+mod tests;
 mod types;
 
 pub use bind::text_search::DECLARED_TYPE;
+pub use bind::writes::{ASSIGN, WriteOptions, bind_write, column_named, keeps_digits, write_in};
 pub use bind::{
     Bound, CatalogType, IN_DIALECT, Options, Reading, SINGLE_VALUE, StarExpansion, bind_expr,
     bind_query, double_of, is_set_function, postgres_name,
 };
-pub use catalog::{Catalog, FunctionKind, Table};
+pub use catalog::{Catalog, Definition, FunctionKind, Intermediate, Table, WriteCatalog};
 pub use columns::{Column, ColumnId, ColumnSet, Columns};
 pub use error::Error;
 pub use expr::{

@@ -1,4 +1,4 @@
-//! Calls that stand for the clauses which the parser lacks. Stored views have these names.
+//! Calls and columns that stand for the clauses which the parser lacks. Stored views have these names.
 
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 
@@ -16,6 +16,12 @@ pub const CYCLE: &str = "search_cycle";
 pub const ALL_FIELDS: &str = "*";
 /// `VARIADIC x` is an argument of this name.
 pub const VARIADIC: &str = "variadic";
+/// `THEN DO NOTHING` in a `MERGE` assigns or inserts the column of this name.
+pub const NOTHING: &str = "_alluvium_nothing";
+/// `OVERRIDING SYSTEM VALUE` is a last column of this name in the list before it.
+pub const OVERRIDING: &str = "_alluvium_overriding";
+/// Begins the names of a query's last columns, if those are the keys of the rows that it locks.
+pub const LOCKED_KEY: &str = "_alluvium_lock_";
 
 /// Returns the arguments of an expression that is a call of `function`.
 pub(crate) fn arguments<'e>(expr: &'e ast::Expr, function: &str) -> Option<Vec<&'e ast::Expr>> {

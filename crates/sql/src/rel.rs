@@ -83,6 +83,8 @@ pub enum Op {
 pub enum Sharing {
     /// The result may depend on it, or the query asks for it.
     Required,
+    /// As `Required`, also for one reader: no condition may be evaluated for a row that it removes.
+    Barrier,
     /// It may save work. The planner can still evaluate each copy.
     Optional,
 }
@@ -312,7 +314,7 @@ impl Rel {
     /// Returns whether two copies are certain to return the same rows. Ties, and sums of floats,
     /// depend on the order in which rows arrive.
     pub(crate) fn is_repeatable(&self) -> bool {
-        matches!(self.op, Op::Shared(_, Sharing::Required))
+        matches!(self.op, Op::Shared(_, Sharing::Required | Sharing::Barrier))
             || !self.any(&mut |rel| match rel.op {
                 Op::Scan { is_repeatable, .. } => !is_repeatable,
                 Op::Limit { .. } | Op::Window(_) | Op::Aggregate(_) | Op::Distinct => true,

@@ -167,9 +167,10 @@ impl QueryEngine {
             (Arc::clone(&self.planner), terms.memory_within(self.config.memory_bytes));
         let memory_bytes = memory.ok_or_else(|| refused("it has too little memory"))?;
         let plan = move || async move {
-            let resolved = planner.resolve(&sql, &scope)?;
+            let sql = Box::pin(planner.distributed_part(sql, &scope, memory_bytes)).await?;
+            let input = planner.input(&sql, &scope)?;
             let (mut execution, _) =
-                planner.optimize((&sql, resolved), &scope, memory_bytes, &mut None).await?;
+                planner.optimize((&sql, input), &scope, memory_bytes, &mut None).await?;
             let attempt = execution.attempt(terms.batch_rows);
             let planned = Planned::new(&execution.plan, &execution.state, &scope, terms)
                 .await

@@ -3,9 +3,10 @@
 use crate::mode::SqlMode;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{DataType, FieldRef};
+use datafusion::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use datafusion::catalog::{MemTable, TableFunctionArgs, TableProvider};
 use datafusion::common::{DFSchema, TableReference, internal_err, plan_err};
+use datafusion::datasource::empty::EmptyTable;
 use datafusion::datasource::source_as_provider;
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
@@ -16,19 +17,21 @@ use datafusion::sql::sqlparser::ast;
 use datafusion_pg_catalog::pg_catalog::oid_type_planner::PgOidTypePlanner;
 use futures::FutureExt as _;
 
-use alluvium_sql::{Catalog, Columns, Error, Expr, FunctionKind, Kind, Table};
+use alluvium_sql::{Catalog, Columns, Error, Expr, FunctionKind, Kind, Rel, Table};
 use alluvium_types::TextFormat;
 
 use super::expressions::{Exprs, Purpose};
+use super::relations::Relations;
 use super::series;
 use crate::error::nearest;
+use crate::parse::MAIN;
 use crate::scan::DatasetTable;
 use crate::semantics::formats::Formats;
 use crate::semantics::{Typing, guarded_filter, typed_expr};
 
 type Provider = Arc<dyn TableProvider>;
 
-pub(super) struct SessionCatalog<'a> {
+pub(crate) struct SessionCatalog<'a> {
     pub(super) state: &'a SessionState,
     /// By [`Table::id`].
     pub(super) scans: Vec<Scan>,
@@ -37,10 +40,29 @@ pub(super) struct SessionCatalog<'a> {
 
 /// One use of a table.
 pub(super) struct Scan {
-    written: Vec<String>,
+    origin: Origin,
     /// No other scan of the query has it. DataFusion compares scans by their names.
     pub(super) name: TableReference,
     pub(super) provider: Provider,
+}
+
+/// How a statement names a table, so that another session can open it.
+pub(crate) struct Origin {
+    written: Vec<String>,
+    /// The function and the arguments, unless it is a table or a view.
+    call: Option<(String, Vec<Expr>)>,
+    columns: SchemaRef,
+}
+
+impl Origin {
+    /// Returns the schema and the name of a table or a view.
+    pub(crate) fn name(&self) -> Option<(&str, &str)> {
+        match &self.written[..] {
+            _ if self.call.is_some() => None,
+            [.., schema, table] => Some((schema, table)),
+            other => Some((MAIN, other.first()?)),
+        }
+    }
 }
 
 /// Returns the table of which a view's query sees only the columns that it had at the definition.
@@ -50,13 +72,15 @@ pub(crate) fn whole_table(provider: &Provider) -> Option<Provider> {
     source_as_provider(&scan.source).ok()
 }
 
-fn failed(error: DataFusionError) -> Error {
+pub(crate) fn to_binder(error: DataFusionError) -> Error {
     Error::Catalog { source: Box::new(error) }
 }
 
 pub(super) fn extension_type(name: &ast::DataType) -> Result<Option<FieldRef>, Error> {
     let vector = crate::vector::types::field_named(name).transpose();
-    vector.map_or_else(|| PgOidTypePlanner.plan_type_field(name), |it| it.map(Some)).map_err(failed)
+    vector
+        .map_or_else(|| PgOidTypePlanner.plan_type_field(name), |it| it.map(Some))
+        .map_err(to_binder)
 }
 
 pub(super) fn provider(name: &[String], state: &SessionState) -> PlanResult<Provider> {
@@ -75,15 +99,61 @@ pub(super) fn provider(name: &[String], state: &SessionState) -> PlanResult<Prov
 }
 
 impl<'a> SessionCatalog<'a> {
-    pub(super) fn new(state: &'a SessionState) -> Self {
+    pub(crate) fn new(state: &'a SessionState) -> Self {
         Self { state, scans: Vec::new(), no_columns: DFSchema::empty() }
+    }
+
+    /// Returns a catalog with the tables of another, by the same numbers. Only those in `read` are
+    /// opened.
+    pub(super) fn reopened(
+        origins: &[Origin],
+        read: &[usize],
+        state: &'a SessionState,
+    ) -> PlanResult<Self> {
+        let mut catalog = Self::new(state);
+        for (id, Origin { written, call, columns }) in origins.iter().enumerate() {
+            let table = match call {
+                _ if !read.contains(&id) => {
+                    catalog.add(Vec::new(), Arc::new(EmptyTable::new(Schema::empty().into())))?;
+                    continue;
+                }
+                Some((function, args)) => catalog.call(function, args)?,
+                None => Some(catalog.open(written)?),
+            };
+            if table.is_none_or(|it| it.schema != *columns) {
+                let name = written.join(".");
+                return plan_err!("the columns of {name} have changed during the statement");
+            }
+        }
+        Ok(catalog)
+    }
+
+    pub(crate) fn into_origins(self) -> Vec<Origin> {
+        self.scans.into_iter().map(|scan| scan.origin).collect()
+    }
+
+    pub(crate) fn provider(&self, table: usize) -> &Provider {
+        &self.scans[table].provider
+    }
+
+    /// Lowers a plan over its tables.
+    pub(crate) fn lowered(&self, root: &Rel, columns: &Columns) -> PlanResult<LogicalPlan> {
+        Relations::new(root, columns, self).result(root, false)
+    }
+
+    fn open(&mut self, name: &[String]) -> PlanResult<Table> {
+        let found = match self.scans.iter().find(|scan| scan.origin.written == name) {
+            Some(earlier) => Arc::clone(&earlier.provider),
+            None => provider(name, self.state)?,
+        };
+        self.add(name.to_vec(), found)
     }
 
     fn exprs<'e>(&'e self, columns: &'e Columns, purpose: Purpose<'e>) -> Exprs<'e> {
         Exprs { state: self.state, schema: &self.no_columns, columns, purpose }
     }
 
-    fn add(&mut self, written: Vec<String>, provider: Provider) -> PlanResult<Table> {
+    pub(crate) fn add(&mut self, written: Vec<String>, provider: Provider) -> PlanResult<Table> {
         let (id, mut name) = (self.scans.len(), written.join("."));
         if self.scans.iter().any(|other| other.name.table() == name) {
             name = format!("{name}#{id}");
@@ -98,7 +168,8 @@ impl<'a> SessionCatalog<'a> {
                 || provider.is::<MemTable>()
                 || provider.is::<GenerateSeriesTable>(),
         };
-        self.scans.push(Scan { written, name: TableReference::bare(name), provider });
+        let origin = Origin { written, call: None, columns: Arc::clone(&table.schema) };
+        self.scans.push(Scan { origin, name: TableReference::bare(name), provider });
         Ok(table)
     }
 
@@ -131,21 +202,19 @@ impl<'a> SessionCatalog<'a> {
         let provider = function
             .create_table_provider_with_args(TableFunctionArgs::new(&values, self.state))?;
         let texts = Vec::from_iter(values.iter().map(ToString::to_string));
-        self.add(vec![format!("{name}({})", texts.join(", "))], provider).map(Some)
+        let table = self.add(vec![format!("{name}({})", texts.join(", "))], provider)?;
+        self.scans[table.id].origin.call = Some((name.to_owned(), args.to_vec()));
+        Ok(Some(table))
     }
 }
 
 impl Catalog for SessionCatalog<'_> {
     fn table(&mut self, name: &[String]) -> Result<Table, Error> {
-        let found = match self.scans.iter().find(|scan| scan.written == name) {
-            Some(earlier) => Arc::clone(&earlier.provider),
-            None => provider(name, self.state).map_err(failed)?,
-        };
-        self.add(name.to_vec(), found).map_err(failed)
+        self.open(name).map_err(to_binder)
     }
 
     fn table_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Table>, Error> {
-        self.call(name, args).map_err(failed)
+        self.call(name, args).map_err(to_binder)
     }
 
     fn function(&self, name: &str) -> Result<FunctionKind, Error> {

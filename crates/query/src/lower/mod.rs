@@ -18,12 +18,12 @@ use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::sqlparser::ast;
+use datafusion::sql::sqlparser::tokenizer::Location;
 
-use alluvium_sql::{Error as BindError, Options, Reading, StarExpansion};
+use alluvium_sql::{Columns, Error as BindError, Options, Reading, Rel, StarExpansion};
 
 use crate::error::{Error, invalid, nearest, unsupported};
-use catalog::SessionCatalog;
-pub(crate) use catalog::whole_table;
+pub(crate) use catalog::{Origin, SessionCatalog, to_binder, whole_table};
 use expressions::{Exprs, Purpose};
 use relations::Relations;
 
@@ -40,7 +40,7 @@ pub(crate) mod shared;
 mod statements;
 mod usage;
 
-pub(crate) use statements::statement;
+pub(crate) use statements::{explain_option, statement};
 
 /// The plan of a query, with what a view's definition needs from [`alluvium_sql::Bound`].
 pub(crate) struct Lowered {
@@ -62,7 +62,7 @@ pub(crate) fn marked_columns(
     marks.map_or_else(|| Ok(table.schema()), |it| it.0(table))
 }
 
-fn options(mode: &SqlMode, reading: Reading) -> Options {
+pub(crate) fn options(mode: &SqlMode, reading: Reading) -> Options {
     Options { reading, dialect: mode.dialect, has_zone: mode.zone.is_some() }
 }
 
@@ -77,11 +77,22 @@ pub(crate) fn query(
     let bound =
         alluvium_sql::bind_query(query, &mut catalog, options(&SqlMode::of(state), reading))
             .map_err(from_binder)?;
-    let plan = Relations::new(&bound, &catalog).result(&bound.rel, view.is_some())?;
+    let plan =
+        Relations::new(&bound.rel, &bound.columns, &catalog).result(&bound.rel, view.is_some())?;
     let columns = bound.rel.columns().into_iter();
     let declared_types =
         columns.map(|id| bound.columns[id].catalog_type?.declared_name()).collect();
     Ok(Lowered { plan, referenced: bound.referenced, stars: bound.stars, declared_types })
+}
+
+/// Lowers a plan that was bound earlier. Of the tables of its statement, it reads those in `read`.
+pub(crate) fn bound(
+    root: &Rel,
+    columns: &Columns,
+    (origins, read): (&[Origin], &[usize]),
+    state: &SessionState,
+) -> PlanResult<LogicalPlan> {
+    SessionCatalog::reopened(origins, read, state)?.lowered(root, columns)
 }
 
 /// Lowers an expression over one row, without subqueries.
@@ -107,13 +118,17 @@ pub(crate) fn data_type(name: &ast::DataType, dialect: Dialect) -> PlanResult<Da
     Ok(field.data_type().clone())
 }
 
-fn from_binder(error: BindError) -> DataFusionError {
+pub(crate) fn from_binder(error: BindError) -> DataFusionError {
     let own = match error {
         BindError::Invalid { message } => return DataFusionError::Plan(message),
         BindError::Catalog { source } => {
             return source.downcast().map_or_else(DataFusionError::External, |error| *error);
         }
         BindError::Malformed { message } => invalid(message),
+        BindError::Syntax { message, location: Location { line, column } } => {
+            Error::Syntax { message: message.to_owned(), line, column }
+        }
+        BindError::Refused { sqlstate, message } => Error::refused(sqlstate, message),
         BindError::Unsupported { what } => unsupported(what),
         BindError::NotAQuery { statement } => Error::NotAQuery { statement: statement.to_owned() },
         BindError::TooLarge { what, value, limit } => Error::TooComplex { what, value, limit },

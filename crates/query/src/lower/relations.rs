@@ -22,7 +22,7 @@ use datafusion::logical_expr::{
     LogicalPlanBuilder as Builder, Projection, Sort, Union, Window, cast,
 };
 
-use alluvium_sql::{Bound, CatalogType, ColumnId, Columns, Computed, JoinKind, Kind, Op, Rel};
+use alluvium_sql::{CatalogType, ColumnId, Columns, Computed, JoinKind, Kind, Op, Rel, Sharing};
 
 use super::catalog::SessionCatalog;
 use super::expressions::{Exprs, Purpose, sort_key};
@@ -79,11 +79,11 @@ fn prefer_type<'e>(cells: impl Iterator<Item = &'e mut Expr>, schema: &DFSchema)
 }
 
 impl<'a> Relations<'a> {
-    pub(super) fn new(bound: &'a Bound, catalog: &'a SessionCatalog<'a>) -> Self {
+    pub(super) fn new(root: &Rel, columns: &'a Columns, catalog: &'a SessionCatalog<'a>) -> Self {
         Self {
             catalog,
-            columns: &bound.columns,
-            usage: Usage::of(&bound.rel),
+            columns,
+            usage: Usage::of(root),
             query: QUERIES.fetch_add(1, Ordering::Relaxed),
             scanned: RefCell::default(),
             work_tables: RefCell::default(),
@@ -236,7 +236,7 @@ impl<'a> Relations<'a> {
                 Builder::from(input).limit_by_expr(offset?, count?)?.build()
             }
             // The step of a recursive query runs many times.
-            Op::Shared(id, _)
+            Op::Shared(id, Sharing::Required | Sharing::Optional)
                 if self.usage.copies[id] == 1 && self.work_tables.borrow().is_empty() =>
             {
                 Ok(input)

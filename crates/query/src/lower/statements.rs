@@ -115,6 +115,12 @@ fn listing(sql: &'static str, state: &SessionState) -> PlanResult<LogicalPlanBui
 }
 
 fn explained(explain: &ExplainStatement, state: &SessionState) -> PlanResult<LogicalPlan> {
+    let option = explain_option(explain)?;
+    let plan = LogicalPlanBuilder::from(statement(&explain.statement, state)?);
+    plan.explain_option_format(option)?.build()
+}
+
+pub(crate) fn explain_option(explain: &ExplainStatement) -> PlanResult<ExplainOption> {
     let (analyze, verbose) = (explain.analyze, explain.verbose);
     let format = match (&explain.format, explain.statement.as_ref()) {
         (_, Statement::Explain(_)) => return plan_err!("EXPLAIN cannot be nested"),
@@ -123,8 +129,7 @@ fn explained(explain: &ExplainStatement, state: &SessionState) -> PlanResult<Log
         }
         (format, _) => format.as_deref().unwrap_or("indent").parse()?,
     };
-    let plan = LogicalPlanBuilder::from(statement(&explain.statement, state)?);
-    plan.explain_option_format(ExplainOption { verbose, analyze, format })?.build()
+    Ok(ExplainOption { verbose, analyze, format })
 }
 
 fn described(columns: &SchemaRef) -> PlanResult<LogicalPlan> {

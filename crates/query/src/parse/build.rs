@@ -1,11 +1,10 @@
-//! Constructors for the queries that are derived from a write.
+//! Constructors for the queries that the engine derives for DDL, defaults, checks and scans.
 
 use std::sync::LazyLock;
 
-use datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken;
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Cte, Expr, Ident, Join, JoinConstraint, JoinOperator, ObjectName, Query,
-    Select, SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins, Value, With,
+    BinaryOperator, Expr, Ident, ObjectName, Query, Select, SelectItem, SetExpr, TableAlias,
+    TableFactor, TableWithJoins, Value,
 };
 use datafusion::sql::sqlparser::parser::Parser;
 
@@ -33,27 +32,13 @@ pub(crate) fn select_of(query: &mut Query) -> &mut Select {
 /// The `FROM` and `WHERE` clauses of a query.
 #[derive(Clone, Default)]
 pub(crate) struct Rows {
-    pub(crate) from: Vec<TableWithJoins>,
+    from: Vec<TableWithJoins>,
     condition: Option<Expr>,
 }
 
 impl Rows {
     pub(crate) fn of(relation: TableFactor) -> Self {
-        Self::default().beside([TableWithJoins { relation, joins: Vec::new() }])
-    }
-
-    pub(crate) fn beside(mut self, others: impl IntoIterator<Item = TableWithJoins>) -> Self {
-        self.from.extend(others);
-        self
-    }
-
-    pub(crate) fn join(mut self, relation: TableFactor, on: JoinConstraint) -> Self {
-        self.from[0].joins.push(Join {
-            relation,
-            global: false,
-            join_operator: JoinOperator::Join(on),
-        });
-        self
+        Self { from: vec![TableWithJoins { relation, joins: Vec::new() }], condition: None }
     }
 
     pub(crate) fn filter(mut self, conditions: impl IntoIterator<Item = Expr>) -> Self {
@@ -68,17 +53,6 @@ impl Rows {
         (select.projection, select.from, select.selection) =
             (items.into_iter().collect(), self.from, self.condition);
         query
-    }
-
-    pub(crate) fn all(self) -> Query {
-        self.select([SelectItem::Wildcard(Default::default())])
-    }
-
-    pub(crate) fn not_exists(self) -> Expr {
-        Expr::Exists {
-            subquery: self.select([SelectItem::UnnamedExpr(number(1))]).into(),
-            negated: true,
-        }
     }
 }
 
@@ -104,21 +78,6 @@ pub(crate) fn subquery(query: Query, called: &str) -> TableFactor {
         subquery: query.into(),
         alias: Some(alias(name(called))),
         sample: None,
-    }
-}
-
-pub(crate) fn with(queries: impl IntoIterator<Item = (&'static str, Query)>) -> With {
-    let cte = |(called, query): (&str, Query)| Cte {
-        alias: TableAlias { explicit: false, ..alias(name(called)) },
-        query: query.into(),
-        from: None,
-        materialized: None,
-        closing_paren_token: AttachedToken::empty(),
-    };
-    With {
-        with_token: AttachedToken::empty(),
-        recursive: false,
-        cte_tables: queries.into_iter().map(cte).collect(),
     }
 }
 

@@ -10,8 +10,9 @@ use std::ops::ControlFlow;
 use datafusion::sql::sqlparser::ast::{
     ArrayElemTypeDef, DataType, DateTimeField, Expr, FunctionArg, FunctionArgExpr,
     FunctionArguments, Ident, JoinConstraint, JoinOperator, NamedWindowExpr, ObjectName,
-    ObjectNamePart, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, TableAlias,
-    TableFactor, TableWithJoins, TypedString, VisitorMut, WindowSpec, WindowType,
+    ObjectNamePart, OutputClause, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
+    Statement, TableAlias, TableFactor, TableWithJoins, TypedString, UpdateTableFromKind,
+    VisitorMut, WindowSpec, WindowType,
 };
 
 use super::{MAIN, Names, Relation, VersionedName, build, normalized, split_version};
@@ -50,6 +51,27 @@ impl Folding<'_> {
         self.spell(alias.columns.iter_mut().map(|it| &mut it.name).chain([&mut alias.name]));
     }
 
+    pub(super) fn with_query(&self, alias: &mut TableAlias) {
+        let lowercase = normalized(&alias.name);
+        self.alias(alias);
+        if self.0.lowers_with_queries {
+            alias.name.value = lowercase;
+        }
+    }
+
+    fn items(&self, list: &mut [SelectItem]) {
+        for item in list {
+            match item {
+                SelectItem::ExprWithAlias { alias, .. } => self.spell([alias]),
+                SelectItem::QualifiedWildcard(
+                    SelectItemQualifiedWildcardKind::ObjectName(table),
+                    _,
+                ) => self.spell(parts(table)),
+                _ => {}
+            }
+        }
+    }
+
     fn arguments(&self, arguments: &mut [FunctionArg]) {
         for argument in arguments {
             if let FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table)) = argument {
@@ -86,26 +108,40 @@ impl Folding<'_> {
 impl VisitorMut for Folding<'_> {
     type Break = ();
 
+    fn pre_visit_statement(&mut self, statement: &mut Statement) -> ControlFlow<()> {
+        let (others, returning) = match statement {
+            Statement::Insert(insert) => {
+                self.spell(insert.table_alias.as_mut().map(|it| &mut it.alias));
+                (None, insert.returning.as_mut())
+            }
+            Statement::Update(update) => {
+                use UpdateTableFromKind::{AfterSet, BeforeSet};
+                let from = update.from.as_mut().map(|(AfterSet(it) | BeforeSet(it))| it);
+                (from, update.returning.as_mut())
+            }
+            Statement::Delete(delete) => (delete.using.as_mut(), delete.returning.as_mut()),
+            Statement::Merge(merge) => match &mut merge.output {
+                Some(OutputClause::Returning { select_items, .. }) => (None, Some(select_items)),
+                _ => (None, None),
+            },
+            _ => (None, None),
+        };
+        others.into_iter().flatten().for_each(|it| self.joins(it));
+        returning.into_iter().for_each(|it| self.items(it));
+        ControlFlow::Continue(())
+    }
+
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
         query
             .with
             .iter_mut()
             .flat_map(|it| &mut it.cte_tables)
-            .for_each(|it| self.alias(&mut it.alias));
+            .for_each(|it| self.with_query(&mut it.alias));
         ControlFlow::Continue(())
     }
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        for item in &mut select.projection {
-            match item {
-                SelectItem::ExprWithAlias { alias, .. } => self.spell([alias]),
-                SelectItem::QualifiedWildcard(
-                    SelectItemQualifiedWildcardKind::ObjectName(table),
-                    _,
-                ) => self.spell(parts(table)),
-                _ => {}
-            }
-        }
+        self.items(&mut select.projection);
         for window in &mut select.named_window {
             self.spell([&mut window.0]);
             self.spell(match &mut window.1 {
@@ -139,6 +175,14 @@ impl VisitorMut for Folding<'_> {
                     parts(name).last().map(|it| split_version(&it.value))
                 {
                     alias.get_or_insert_with(|| build::alias(build::name(&name)));
+                }
+                // The name of a table is quoted by now.
+                if let [ObjectNamePart::Identifier(query)] = &mut name.0[..]
+                    && self.0.lowers_with_queries
+                    && query.value != normalized(query)
+                {
+                    alias.get_or_insert_with(|| build::alias(query.clone()));
+                    query.value = normalized(query);
                 }
                 alias
             }

@@ -3,12 +3,14 @@
 use super::Relation;
 use super::folding::Folding;
 use super::walk::WalkMut as _;
-use datafusion::sql::sqlparser::ast::VisitMut;
+use datafusion::sql::sqlparser::ast::{TableAlias, VisitMut, With};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use std::collections::{BTreeMap, BTreeSet};
 
 use datafusion::sql::sqlparser::ast::Ident;
 use datafusion::sql::sqlparser::tokenizer::{Location, Token, TokenWithSpan};
+
+use alluvium_types::Field;
 
 use super::split_version;
 
@@ -26,9 +28,22 @@ pub struct Names {
     pub(crate) names_main: bool,
     /// Whether a name in lowercase is preferred to one that is spelled as the unquoted word.
     pub(crate) prefers_lowercase: bool,
+    /// Whether the unquoted name of a `WITH` query is lowercase, so that other names agree on it.
+    pub(crate) lowers_with_queries: bool,
 }
 
 impl Names {
+    /// Returns the names of some columns alone, with the rules of other names.
+    pub(crate) fn of_columns<'f>(columns: impl Iterator<Item = &'f Field>, like: &Self) -> Self {
+        let mut names = Self { prefers_lowercase: like.prefers_lowercase, ..Self::default() };
+        columns.for_each(|it| names.add(&it.name));
+        names
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = String> {
+        self.exact.iter().cloned()
+    }
+
     /// Adds a name as the catalog spells it.
     pub fn add(&mut self, name: &str) {
         self.exact.insert(name.to_owned());
@@ -51,8 +66,8 @@ impl Names {
     }
 
     /// Returns the schema and the name of each table, version included.
-    pub(crate) fn tables(&self) -> impl Iterator<Item = &(String, String)> {
-        self.tables.values()
+    pub(crate) fn tables(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.tables.values().map(|(schema, name)| (schema.as_str(), name.as_str()))
     }
 
     /// Spells every unquoted name as the catalog does, or else in lowercase.
@@ -60,7 +75,20 @@ impl Names {
         tree.walk_all(&mut Folding(self));
     }
 
-    pub(super) fn spell(&self, word: &str) -> String {
+    /// As [`Self::fold`], for a `WITH` clause by itself.
+    pub(crate) fn fold_with(&self, with: &mut Option<With>) {
+        for cte in with.iter_mut().flat_map(|it| &mut it.cte_tables) {
+            self.fold_with_query(&mut cte.alias);
+            self.fold(&mut cte.query);
+        }
+    }
+
+    /// Folds the name and the column list of a `WITH` query.
+    pub(crate) fn fold_with_query(&self, alias: &mut TableAlias) {
+        Folding(self).with_query(alias);
+    }
+
+    pub(crate) fn spell(&self, word: &str) -> String {
         let folded = word.to_lowercase();
         if self.prefers_lowercase && self.exact.contains(&folded) {
             return folded;

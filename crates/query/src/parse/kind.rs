@@ -87,22 +87,30 @@ pub(crate) fn is_pin(tokens: &[TokenWithSpan]) -> bool {
     first.is_some_and(|first| words.is(first, "PIN") || words.is(first, "UNPIN"))
 }
 
+/// Returns whether a statement changes rows, itself or in its `WITH` clause.
+#[expect(clippy::wildcard_enum_match_arm, reason = "few statements change rows")]
+pub(crate) fn is_write(statement: &SqlStatement) -> bool {
+    use SqlStatement::{Delete, Insert, Merge, Query, Update};
+    match statement {
+        Insert(_) | Update(_) | Delete(_) | Merge(_) => true,
+        Query(query) => {
+            let steps = query.with.iter().flat_map(|it| &it.cte_tables).map(|it| &it.query);
+            steps.chain([query]).any(|it| alluvium_sql::write_in(it).is_some())
+        }
+        _ => false,
+    }
+}
+
 /// Classifies a derived statement. Any call over a column may be an aggregate.
 #[expect(clippy::wildcard_enum_match_arm, reason = "when in doubt, a query is not streaming")]
 pub(super) fn of_tree(statement: &SqlStatement) -> Derived {
     let query = match statement {
+        _ if is_write(statement) => return Derived::Change,
         SqlStatement::Query(query) => query,
         other if super::is_query(other) => return Derived::Query,
         _ => return Derived::Change,
     };
-    let is_write = |body: &SetExpr| {
-        matches!(
-            body,
-            SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_)
-        )
-    };
     match query.body.as_ref() {
-        body if is_write(body) || query.with.iter().flat_map(|it| &it.cte_tables).any(|it| is_write(&it.query.body)) => Derived::Change,
         SetExpr::Select(select) if query.with.is_none() && query.order_by.is_none() && select.distinct.is_none() && select.qualify.is_none()
             && matches!(&select.from[..], [TableWithJoins { relation: TableFactor::Table { .. }, joins }] if joins.is_empty())
             && matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())

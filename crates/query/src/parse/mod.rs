@@ -51,13 +51,13 @@ mod syntax_error;
 pub(crate) mod table_calls;
 pub(crate) mod unsupported;
 pub(crate) mod walk;
-pub(crate) mod writes;
+mod writes;
 
 pub(crate) use alluvium_functions::quoted_if_needed;
 pub(crate) use as_of::{Version, VersionedName, split_version};
 pub(crate) use identifiers::{Names, normalized, quoted};
 pub use kind::is_change;
-pub(crate) use kind::is_pin;
+pub(crate) use kind::{is_pin, is_write};
 pub(crate) use limits::check_bytes;
 pub(crate) use passwords::{may_contain_password, without_found};
 pub(crate) use printing::printed;
@@ -150,13 +150,9 @@ pub(crate) fn parse_change(
     if let Statement::Statement(inner) = tree { Ok(*inner) } else { Err(refused(&tree)) }
 }
 
-/// Returns how often a statement has this name for a table or a `WITH` query.
-pub(crate) fn uses_of(statement: &SqlStatement, name: &str) -> usize {
-    Sources::of(statement)
-        .named
-        .iter()
-        .filter(|it| matches!(&it.parts[..], [only] if normalized(only) == name))
-        .count()
+/// Returns the tables that a part of a statement names, without its own `WITH` queries.
+pub(crate) fn tables_in(part: &impl Visit) -> Vec<Relation> {
+    Sources::of(part).tables
 }
 
 /// Refuses an index that belongs to no table: behind an alias, it would be passed over.

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{ObjectName, Query, Statement, TableFactor, Visitor};
+use datafusion::sql::sqlparser::ast::{ObjectName, Query, TableFactor, Visit, Visitor};
 use datafusion::sql::sqlparser::tokenizer::Location;
 
 use super::Relation;
@@ -37,7 +37,7 @@ impl With {
 }
 
 impl Sources {
-    pub(super) fn of(statement: &Statement) -> Self {
+    pub(super) fn of(statement: &impl Visit) -> Self {
         let mut sources = Self::default();
         let walked = statement.walk(&mut sources);
         assert!(walked.is_continue(), "collecting names never stops the walk");

@@ -11,9 +11,11 @@ use datafusion::sql::parser::Statement as Tree;
 use datafusion::sql::sqlparser::ast::{Expr, Query, Statement as SqlStatement};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::cursor::Cursor;
 use super::parameters::{self, Literal};
 use super::{
-    kind, limits, parse_predicate, parse_tree, sql_statement, sql_statement_mut, tokenize,
+    is_explained, kind, limits, parse_predicate, parse_tree, sql_statement, sql_statement_mut,
+    tokenize,
 };
 use crate::error::Error;
 use crate::mode::SqlMode;
@@ -32,9 +34,11 @@ struct Source {
     /// A derived statement has the text of the one that it is a part of.
     text: Arc<str>,
     tokens: OnceLock<Vec<TokenWithSpan>>,
-    /// A [`Tree`]. It is behind `dyn` so that the compiler need not prove every type
-    /// of node `Send` for each future that holds a statement.
-    tree: OnceLock<Box<dyn Any + Send + Sync>>,
+    /// A [`Tree`], or a bound query. It is behind `dyn` so that the compiler need not prove every
+    /// type of node `Send` for each future that holds a statement.
+    tree: OnceLock<Arc<dyn Any + Send + Sync>>,
+    /// The write that begins with this bound query.
+    first_of: Option<Statement>,
     derived: Option<Derived>,
     normalized: OnceLock<String>,
 }
@@ -43,6 +47,7 @@ struct Source {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Derived {
     Change,
+    Explain,
     StreamingQuery,
     Query,
 }
@@ -50,19 +55,43 @@ pub(crate) enum Derived {
 impl Statement {
     /// Returns a part of the statement with this text.
     pub(crate) fn derived(text: &Arc<str>, tree: Tree) -> Self {
-        let kind = sql_statement(&tree).map_or(Derived::Query, kind::of_tree);
-        Self::of_tree(Arc::clone(text), Box::new(tree), kind)
+        let kind = match is_explained(&tree) {
+            true => Derived::Explain,
+            false => sql_statement(&tree).map_or(Derived::Query, kind::of_tree),
+        };
+        Self::of_tree(Arc::clone(text), Arc::new(tree), kind, None)
+    }
+
+    /// Returns a bound query as a part of this write. `is_first` says that the write begins with it.
+    pub(crate) fn part(
+        &self,
+        query: Arc<dyn Any + Send + Sync>,
+        kind: Derived,
+        is_first: bool,
+    ) -> Self {
+        Self::of_tree(self.shared_text(), query, kind, is_first.then(|| self.clone()))
+    }
+
+    /// Returns the bound query that it is, if it is a [part](Self::part) of a write.
+    pub(crate) fn bound<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+        Arc::clone(self.source.tree.get()?).downcast().ok()
     }
 
     pub(crate) fn of_query(text: &Arc<str>, query: Query) -> Self {
         Self::derived(text, Tree::Statement(Box::new(SqlStatement::Query(Box::new(query)))))
     }
 
-    fn of_tree(text: Arc<str>, tree: Box<dyn Any + Send + Sync>, kind: Derived) -> Self {
+    fn of_tree(
+        text: Arc<str>,
+        tree: Arc<dyn Any + Send + Sync>,
+        kind: Derived,
+        first_of: Option<Self>,
+    ) -> Self {
         let source = Source {
             text,
             tokens: Vec::new().into(),
             tree: tree.into(),
+            first_of,
             derived: Some(kind),
             normalized: OnceLock::new(),
         };
@@ -87,6 +116,7 @@ impl Statement {
             text: self.shared_text(),
             tokens: tokens.into(),
             tree: OnceLock::new(),
+            first_of: None,
             derived: None,
             normalized: OnceLock::new(),
         };
@@ -122,6 +152,10 @@ impl Statement {
     #[must_use]
     pub fn is_change(&self) -> bool {
         self.source.derived == Some(Derived::Change) || kind::begins_change(self.words())
+    }
+
+    pub(crate) fn is_explain(&self) -> bool {
+        self.source.derived == Some(Derived::Explain) || Cursor::new(self.words()).is(0, "EXPLAIN")
     }
 
     /// Returns whether any of its keywords and names is this one, in any case.
@@ -201,28 +235,23 @@ impl Statement {
         if self.source.derived.is_some() {
             limits::check(sql_statement(&tree)?)?;
         } else if self.text().len() <= KEPT_TEXT_BYTES_MAX {
-            self.source.tree.get_or_init(|| Box::new(tree.clone()));
+            self.source.tree.get_or_init(|| Arc::new(tree.clone()));
         }
-        // Each clause of a `MERGE` becomes a query with the conditions of the others.
-        let words = super::cursor::Cursor::new(self.words());
-        let clauses = (0..words.tokens.len()).filter(|at| words.is(*at, "MATCHED")).count();
-        super::substitution::apply(sql_statement_mut(&mut tree)?, &self.values, 1 + clauses)?;
+        super::substitution::apply(sql_statement_mut(&mut tree)?, &self.values)?;
         Ok(tree)
     }
 
     /// Returns a text and values from which another node gets the same tree, if there are any.
     pub(crate) fn portable(&self) -> Option<(String, Vec<Option<Literal>>)> {
+        if let Some(write) = &self.source.first_of {
+            return write.portable();
+        }
         if self.source.derived.is_none() {
             return Some((self.text().to_owned(), self.values.to_vec()));
         }
         let tree = self.tree().ok()?;
         let text = super::printing::printed(sql_statement(&tree).ok()?);
         (Self::from(&text).tree().ok()? == tree).then_some((text, Vec::new()))
-    }
-
-    /// Returns the tree of a query that was derived.
-    pub(crate) fn query(&self) -> Result<Query, Error> {
-        super::query_of_view(&mut self.tree()?).cloned()
     }
 
     /// Reads it as a condition.
@@ -237,6 +266,7 @@ impl<T: AsRef<str> + ?Sized> From<&T> for Statement {
             text: text.as_ref().into(),
             tokens: OnceLock::new(),
             tree: OnceLock::new(),
+            first_of: None,
             derived: None,
             normalized: OnceLock::new(),
         };

@@ -17,22 +17,16 @@ use crate::error::{Error, invalid};
 /// The memory of all the nodes. A statement can use one value many times.
 const BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Replaces each parameter that has a value. Without any values, all stay. `copies` is how often
-/// the tree will be copied.
-pub(crate) fn apply(
-    tree: &mut impl VisitMut,
-    values: &[Option<Literal>],
-    copies: usize,
-) -> Result<(), Error> {
+/// Replaces each parameter that has a value. Without any values, all stay.
+pub(crate) fn apply(tree: &mut impl VisitMut, values: &[Option<Literal>]) -> Result<(), Error> {
     if values.is_empty() {
         return Ok(());
     }
-    tree.walk_mut(&mut Substitution { values, copies, bytes: 0 }).break_value().map_or(Ok(()), Err)
+    tree.walk_mut(&mut Substitution { values, bytes: 0 }).break_value().map_or(Ok(()), Err)
 }
 
 struct Substitution<'a> {
     values: &'a [Option<Literal>],
-    copies: usize,
     bytes: usize,
 }
 
@@ -92,9 +86,9 @@ impl<'a> Substitution<'a> {
                 }));
             }
         };
-        self.bytes += self.copies * 2 * size_of::<Expr>();
+        self.bytes += 2 * size_of::<Expr>();
         if let Value::SingleQuotedString(text) | Value::HexStringLiteral(text) = &value {
-            self.bytes += self.copies * text.len();
+            self.bytes += text.len();
         }
         if BYTES_MAX < self.bytes {
             return Err(Error::TooComplex {

@@ -3,12 +3,9 @@
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use alluvium_sql::markers::{NOTHING, OVERRIDING};
+
 use super::cursor::Cursor;
-
-/// The column that `THEN DO NOTHING` assigns, and the type of a column of `CREATE TABLE (a) AS`.
-pub(crate) const NOTHING: &str = "_alluvium_nothing";
-
-const OVERRIDING: [&str; 3] = ["OVERRIDING", "SYSTEM", "VALUE"];
 
 /// Replaces so many tokens at a position.
 pub(super) type Edit = (usize, usize, Vec<Token>);
@@ -17,12 +14,13 @@ pub(super) type Edit = (usize, usize, Vec<Token>);
 pub(super) fn adapt(tokens: &mut Vec<TokenWithSpan>) {
     let words = Cursor::new(tokens);
     let is_insert = words.is(0, "INSERT") && words.is(1, "INTO");
-    let mut edits = match words.is(0, "MERGE") || words.is(0, "WITH") {
+    let mut edits = match ["MERGE", "WITH", "EXPLAIN"].iter().any(|verb| words.is(0, verb)) {
         true => merge(&words),
         false => column_names(words).unwrap_or_default(),
     };
     let words = Cursor::new(tokens);
-    edits.extend(super::markers::edits(&words).into_iter().chain(short_clauses(&words)));
+    edits.extend(super::markers::edits(&words).into_iter().chain(weak_locks(&words)));
+    edits.extend((1..tokens.len()).filter_map(|at| overriding(Cursor { tokens, at })));
     edits.sort_by_key(|edit| edit.0);
     for (at, count, new) in edits.into_iter().rev() {
         let span = tokens[at].span;
@@ -37,16 +35,21 @@ pub(super) fn adapt(tokens: &mut Vec<TokenWithSpan>) {
     }
 }
 
-/// Returns whether a statement says `OVERRIDING SYSTEM VALUE`.
-pub(crate) fn overrides_identity(words: &[TokenWithSpan]) -> bool {
-    (0..words.len()).any(|at| Cursor { tokens: words, at }.take_all(&OVERRIDING))
+/// Makes `OVERRIDING SYSTEM VALUE` a last column of the list before it, if it is next.
+#[expect(clippy::wildcard_enum_match_arm, reason = "only a list ends in a parenthesis")]
+fn overriding(mut words: Cursor<'_>) -> Option<Edit> {
+    let (at, column) = (words.at, Token::make_keyword(OVERRIDING));
+    words.take_all(&["OVERRIDING", "SYSTEM", "VALUE"]).then(|| match words.tokens[at - 1].token {
+        _ if words.is(words.at, "DEFAULT") => (at, 3, Vec::new()),
+        Token::RParen => (at - 1, 4, vec![Token::Comma, column, Token::RParen]),
+        _ => (at, 3, vec![Token::LParen, column, Token::RParen]),
+    })
 }
 
-/// Removes `OVERRIDING SYSTEM VALUE`, and makes each weaker row lock the next stronger one.
-fn short_clauses(words: &Cursor<'_>) -> Vec<Edit> {
+/// Makes each weaker row lock the next stronger one.
+fn weak_locks(words: &Cursor<'_>) -> Vec<Edit> {
     let clauses = [
-        (&OVERRIDING[..], &[][..]),
-        (&["FOR", "NO", "KEY", "UPDATE"], &["FOR", "UPDATE"]),
+        (&["FOR", "NO", "KEY", "UPDATE"][..], &["FOR", "UPDATE"]),
         (&["FOR", "KEY", "SHARE"], &["FOR", "SHARE"]),
     ];
     let edit = |at| {
@@ -108,7 +111,7 @@ fn joined_source(words: &Cursor<'_>, start: usize) -> Option<[Edit; 2]> {
         .then(|| [(using + 1, 0, vec![Token::LParen]), (on, 0, vec![Token::RParen])])
 }
 
-/// Gives a type to each name in `CREATE TABLE t (a, b) AS`.
+/// Gives the type [`NOTHING`] to each name in `CREATE TABLE t (a, b) AS`.
 fn column_names(mut words: Cursor<'_>) -> Option<Vec<Edit>> {
     words.at = (1..4).find(|at| words.is(0, "CREATE") && words.is(*at, "TABLE"))? + 1;
     words.take_all(&["IF", "NOT", "EXISTS"]);

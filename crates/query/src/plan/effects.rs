@@ -1,12 +1,14 @@
-//! Keeps the calls that have an effect, such as `nextval`, in a subquery whose column is not used.
+//! The calls that have an effect, such as `nextval`. They are kept in a subquery whose column is not
+//! used, and `EXPLAIN` makes none.
 
 use std::sync::Arc;
 
 use datafusion::arrow::array::BooleanArray;
 use datafusion::arrow::datatypes::DataType;
+use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
+use datafusion::logical_expr::{Explain, Expr, Filter, LogicalPlan, Values, lit};
 
 use crate::catalog::postgres::has_effect;
 use crate::functions::Plain;
@@ -29,6 +31,23 @@ pub(super) fn keep_effects(plan: LogicalPlan) -> PlanResult<LogicalPlan> {
         false => node.map_children(keep),
     });
     Ok(kept?.data)
+}
+
+/// Replaces the volatile values of the `VALUES` lists in an `EXPLAIN`, which planning would compute.
+pub(super) fn none_in_explain(mut plan: LogicalPlan) -> PlanResult<LogicalPlan> {
+    let LogicalPlan::Explain(Explain { plan: explained, .. }) = &mut plan else { return Ok(plan) };
+    let replaced = LogicalPlan::clone(explained).transform_up_with_subqueries(|mut node| {
+        let LogicalPlan::Values(Values { schema, values }) = &mut node else {
+            return Ok(Transformed::no(node));
+        };
+        let cells = values.iter_mut().flat_map(|row| row.iter_mut().zip(schema.fields()));
+        for (cell, column) in cells.filter(|it| it.0.is_volatile()) {
+            *cell = lit(ScalarValue::try_from(column.data_type())?).alias(cell.to_string());
+        }
+        Ok(Transformed::yes(node))
+    });
+    *explained = Arc::new(replaced?.data);
+    Ok(plan)
 }
 
 fn effects_of(plan: &LogicalPlan) -> PlanResult<Vec<Expr>> {

@@ -16,11 +16,12 @@ use alluvium_types::TextFormat;
 
 use crate::changes::ChangesTable;
 use crate::error::Error;
-use crate::lower::result::restore_type;
+use crate::lower::result::{restore_type, with_output_names};
 use crate::lower::whole_table;
 use crate::scan::DatasetTable;
 use crate::search::functions::SearchTable;
 use crate::semantics::formats::{Formats, with_declared_types, with_marks};
+use crate::semantics::{Typing, typed_plan};
 use crate::view::query::QueryViewTable;
 use crate::view::{ViewTable, stored_format};
 
@@ -36,6 +37,14 @@ pub(crate) fn with_formats(columns: &SchemaRef, plan: &LogicalPlan, dialect: Dia
             .fold(restore_type(field.as_ref().clone(), plan.schema().field(nth)), marked)
     });
     Arc::new(Schema::new_with_metadata(fields.collect::<Vec<_>>(), columns.metadata().clone()))
+}
+
+/// Returns the columns of the result of a lowered plan, without running it.
+pub(crate) fn result_columns(plan: &LogicalPlan, typing: &Typing) -> SchemaRef {
+    // A parameter without a type can make typing fail where its value will not.
+    let typed = typed_plan(plan.clone(), typing);
+    let columns = with_output_names(typed.as_ref().unwrap_or(plan).schema().inner());
+    with_formats(&columns, plan, typing.mode.dialect)
 }
 
 /// Returns the format of a value as a result.

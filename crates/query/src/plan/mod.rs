@@ -33,17 +33,19 @@ use crate::exec::registry::{Requester, cancel_function};
 use crate::exec::slot::PoolCell;
 use crate::lower::{self, result::restore_columns};
 use crate::name_lookup::names_in;
-use crate::parse::{Names, Parsed, is_explained, precedence, sql_statement_mut};
+use crate::parse::{Names, Parsed, Relation, is_explained, precedence, sql_statement_mut};
 use crate::scope::QueryScope;
 use crate::search::{self, top_k::use_indexes};
 use crate::semantics::{Typing, typed_plan};
 use crate::sources::Sources;
+use bound::BoundQuery;
 use cacheability::is_repeatable;
 use execution::Execution;
 use point_lookup::is_point_lookup;
 use session::SharedSession;
 
 pub(crate) mod assignment;
+pub(crate) mod bound;
 mod cacheability;
 mod effects;
 pub(crate) mod execution;
@@ -51,13 +53,29 @@ pub(crate) mod formats;
 pub(crate) mod formula;
 mod generic;
 mod point_lookup;
-mod row_locks;
+pub(crate) mod row_locks;
 pub(crate) mod row_plan;
 pub(crate) mod session;
 mod shared_filters;
 mod text_filters;
 mod text_keys;
 pub(crate) mod views;
+
+/// A query that is ready to be lowered.
+pub(crate) enum Input {
+    /// As [`Planner::resolve`] returns it.
+    Tree(Box<(Tree, Typing, Names)>),
+    Bound(Arc<BoundQuery>),
+}
+
+impl Input {
+    fn is_explained(&self) -> bool {
+        match self {
+            Self::Tree(resolved) => is_explained(&resolved.0),
+            Self::Bound(query) => query.explain.is_some(),
+        }
+    }
+}
 
 /// Plans the statements of an engine.
 pub(crate) struct Planner {
@@ -120,11 +138,11 @@ impl Planner {
         memory_bytes: usize,
         pool: &PoolCell,
     ) -> Result<SendableRecordBatchStream, Error> {
-        let (mut resolved, mut locked) = (self.resolve(sql, scope)?, Vec::new());
+        let (mut input, mut locked) = (self.input(sql, scope)?, Vec::new());
         if sql.derivation().is_some() || may_lock(sql) {
-            locked = row_locks::prepare(&mut resolved.0, &self.session, scope)?;
+            locked = row_locks::prepare(&mut input, &self.session, scope)?;
         }
-        if is_explained(&resolved.0) {
+        if input.is_explained() {
             // It shows what is below a view.
             scope.require_read_all("EXPLAIN")?;
         }
@@ -138,7 +156,7 @@ impl Planner {
             return Ok(answer);
         }
         let (execution, formats) =
-            self.optimize((sql, resolved), scope, memory_bytes, &mut lookup).await?;
+            self.optimize((sql, input), scope, memory_bytes, &mut lookup).await?;
         let batches = Execution { pool: Arc::clone(pool), ..execution }.start().await;
         let batches =
             batches.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
@@ -155,15 +173,13 @@ impl Planner {
     /// `lookup` if the result must not be cached.
     pub(crate) async fn optimize(
         &self,
-        (sql, (statement, typing, names)): (&Statement, (Tree, Typing, Names)),
+        (sql, input): (&Statement, Input),
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
         lookup: &mut Option<ResultLookup>,
     ) -> Result<(Execution, SchemaRef), Error> {
-        Box::pin(self.bind_views(&names, scope, memory_bytes)).await?;
-        let mut state = self.state(scope, memory_bytes)?;
+        let (plan, typing, mut state) = Box::pin(self.lowered(input, scope, memory_bytes)).await?;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
-        let plan = lower::statement(&statement, &state).map_err(recovered)?;
         // One partition keeps changes in log order.
         let is_serial = is_point_lookup(&plan).map_err(recovered)?
             || scans_only_catalog(&plan).map_err(recovered)?
@@ -193,6 +209,34 @@ impl Planner {
         Ok((Execution { state, plan, memory_bytes, scope, coordinator, pool }, formats))
     }
 
+    pub(crate) fn input(&self, sql: &Statement, scope: &QueryScope) -> Result<Input, Error> {
+        match sql.bound() {
+            Some(query) => Ok(Input::Bound(query)),
+            None => Ok(Input::Tree(Box::new(self.resolve(sql, scope)?))),
+        }
+    }
+
+    /// Returns the plan of a query before typing, and its session.
+    pub(crate) async fn lowered(
+        &self,
+        input: Input,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> Result<(LogicalPlan, Arc<Typing>, SessionState), Error> {
+        let tables = match &input {
+            Input::Tree(resolved) => resolved.2.tables().collect(),
+            Input::Bound(query) => query.names(),
+        };
+        Box::pin(self.bind_views(&tables, scope, memory_bytes)).await?;
+        let state = self.state(scope, memory_bytes)?;
+        let (plan, typing) = match input {
+            Input::Tree(resolved) => (lower::statement(&resolved.0, &state), Arc::new(resolved.1)),
+            Input::Bound(query) => (query.lower(&state), Arc::clone(&query.binding.typing)),
+        };
+        let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
+        Ok((plan, typing, state))
+    }
+
     /// Returns the tree of a query, with its names as the catalog spells them.
     pub(crate) fn resolve(
         &self,
@@ -200,8 +244,21 @@ impl Planner {
         scope: &QueryScope,
     ) -> Result<(Tree, Typing, Names), Error> {
         let mut parsed = Parsed::new(sql)?;
+        let names = self.names_of(std::mem::take(&mut parsed.relations), None, scope)?;
+        let mut statement = parsed.resolve(&names)?;
+        let typing = prepare(&mut statement, &scope.mode)?;
+        Ok((statement, typing, names))
+    }
+
+    /// Returns the names that a statement may mean which reads some tables, and may change one.
+    pub(crate) fn names_of(
+        &self,
+        mut read: Vec<Relation>,
+        changed: Option<&Relation>,
+        scope: &QueryScope,
+    ) -> Result<Names, Error> {
         let mut built_in = Vec::new();
-        parsed.relations.retain(|relation| {
+        read.retain(|relation| {
             let (schema, table) = match &relation.parts[..] {
                 // `pg_catalog` comes first on every search path.
                 [table] if is_catalog_table(&normalized(table)) => (PG_CATALOG.to_owned(), table),
@@ -216,13 +273,12 @@ impl Planner {
             built_in.push((relation.clone(), schema, normalized(table)));
             false
         });
-        let mut names = names_in(&parsed.relations, scope)?;
+        read.splice(0..0, changed.cloned());
+        let mut names = names_in(&read, scope)?;
         built_in
             .into_iter()
             .for_each(|(written, schema, table)| names.add_built_in(&written, schema, table));
-        let mut statement = parsed.resolve(&names)?;
-        let typing = prepare(&mut statement, &scope.mode)?;
-        Ok((statement, typing, names))
+        Ok(names)
     }
 }
 
@@ -240,7 +296,8 @@ fn optimized(
         plan = crate::view::query::inline(plan)?;
     }
     // The optimizer computes what is constant.
-    Ok((lower::inlining::optimize(effects::keep_effects(plan)?, state)?, formats))
+    let plan = lower::inlining::optimize(effects::keep_effects(plan)?, state)?;
+    Ok((effects::none_in_explain(plan)?, formats))
 }
 
 /// Prepares a statement for the binder.

@@ -17,7 +17,9 @@ use datafusion::sql::sqlparser::ast::{
 use futures::StreamExt as _;
 
 use alluvium_rows::KeyEncoder;
+use alluvium_sql::markers::LOCKED_KEY;
 
+use super::Input;
 use super::session::SharedSession;
 use crate::error::{Error, invalid};
 use crate::name_lookup::TableOrView;
@@ -31,30 +33,50 @@ use crate::stats::{LockedRows, QueryStats};
 /// Above this many keys, all that the query reads counts as locked.
 const KEYS_MAX: usize = 65_536;
 
-/// Adds the key columns of the locked tables to a resolved query. Returns those tables.
+/// Begins to record the locks of a query. Returns the tables whose keys are its last columns.
 pub(super) fn prepare(
-    tree: &mut Tree,
+    input: &mut Input,
     session: &SharedSession,
     scope: &QueryScope,
 ) -> Result<Vec<DatasetAt>, Error> {
-    let Tree::Statement(statement) = tree else { return Ok(Vec::new()) };
-    let modes = locking::modes(statement.as_ref());
-    let (SqlStatement::Query(query), Some(&mode)) = (statement.as_mut(), modes.iter().max()) else {
-        return Ok(Vec::new());
+    let (mode, tables) = match input {
+        Input::Bound(query) if query.explain.is_some() => return Ok(Vec::new()),
+        Input::Bound(query) => (query.plan.lock, query.locked.clone()),
+        Input::Tree(resolved) => {
+            let Tree::Statement(statement) = &mut resolved.0 else { return Ok(Vec::new()) };
+            let SqlStatement::Query(query) = statement.as_mut() else { return Ok(Vec::new()) };
+            (locking::modes(query).into_iter().max(), add_keys(query, &[], session, scope)?)
+        }
     };
-    let has_keys = query.locks.len() == modes.len() && !aggregates(query, session);
-    let tables = if has_keys { locked(query, scope)? } else { None };
-    let keys = tables.iter().flatten().map(|(_, table)| (table.key(), Vec::new())).collect();
-    *scope.stats.locked() = Some(LockedRows { mode, keys: tables.is_some().then_some(keys) });
-    let Some(tables) = tables else { return Ok(Vec::new()) };
+    let Some(mode) = mode else { return Ok(Vec::new()) };
+    let keys = tables.as_ref().map(|all| all.iter().map(|it| (it.key(), Vec::new())).collect());
+    *scope.stats.locked() = Some(LockedRows { mode, keys });
+    Ok(tables.unwrap_or_default())
+}
+
+/// Adds the key columns of the locked tables to a resolved query, if it can. Returns those tables.
+/// `outer` has the names of the `WITH` queries around it.
+pub(crate) fn add_keys(
+    query: &mut Query,
+    outer: &[String],
+    session: &SharedSession,
+    scope: &QueryScope,
+) -> Result<Option<Vec<DatasetAt>>, Error> {
+    if query.locks.is_empty()
+        || query.locks.len() < locking::modes(query).len()
+        || aggregates(query, session)
+    {
+        return Ok(None);
+    }
+    let Some(tables) = locked(query, outer, scope)? else { return Ok(None) };
     let items = &mut build::select_of(query).projection;
     for (called, table) in &tables {
         for column in &table.schema.key_columns {
             let key = build::column(std::slice::from_ref(called), column);
-            items.push(build::item(key, &format!("_alluvium_lock_{}", items.len())));
+            items.push(build::item(key, &format!("{LOCKED_KEY}{}", items.len())));
         }
     }
-    Ok(tables.into_iter().map(|(_, table)| table).collect())
+    Ok(Some(tables.into_iter().map(|(_, table)| table).collect()))
 }
 
 /// Returns whether the select list or `HAVING` of a query may combine rows.
@@ -69,7 +91,11 @@ fn aggregates(query: &Query, session: &SharedSession) -> bool {
 }
 
 /// Returns the locked tables with their aliases, if each row of the result has a key of each.
-fn locked(query: &Query, scope: &QueryScope) -> Result<Option<Vec<(Ident, DatasetAt)>>, Error> {
+fn locked(
+    query: &Query,
+    outer: &[String],
+    scope: &QueryScope,
+) -> Result<Option<Vec<(Ident, DatasetAt)>>, Error> {
     let SetExpr::Select(select) = query.body.as_ref() else { return Ok(None) };
     if select.distinct.is_some()
         || !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())
@@ -80,8 +106,8 @@ fn locked(query: &Query, scope: &QueryScope) -> Result<Option<Vec<(Ident, Datase
     let (mut named, mut found) = (named.collect::<Option<Vec<_>>>(), Vec::new());
     let is_all = named.is_none();
     let is_cte = |table: &Ident| {
-        let mut all = query.with.iter().flat_map(|it| &it.cte_tables);
-        all.any(|it| it.alias.name.value.eq_ignore_ascii_case(&table.value))
+        let own = query.with.iter().flat_map(|it| &it.cte_tables).map(|it| &it.alias.name.value);
+        own.chain(outer).any(|it| it.eq_ignore_ascii_case(&table.value))
     };
     let joins = select.from.iter().flat_map(|it| it.joins.iter().map(|join| &join.relation));
     for factor in select.from.iter().map(|it| &it.relation).chain(joins) {

@@ -18,7 +18,7 @@ use crate::exec::error_mapping::from_datafusion;
 use crate::identity::referenced;
 use crate::lower::{self, Lowered};
 use crate::name_lookup::query_view;
-use crate::parse::{Names, parse_single, query_of_view, split_version, tokenize};
+use crate::parse::{parse_single, query_of_view, split_version, tokenize};
 use crate::scope::{QueryScope, WithinView};
 use crate::semantics::typed_plan;
 use crate::view::query::{QueryViewTable, inline};
@@ -30,14 +30,15 @@ const EXPANSIONS_MAX: usize = 1_024;
 
 impl Planner {
     /// Plans the views among the tables of a statement, and binds their names in its scope.
+    /// Each table has a schema and a name, with any version.
     pub(crate) async fn bind_views(
         &self,
-        names: &Names,
+        tables: &[(&str, &str)],
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<(), Error> {
         let mut budget = (memory_bytes, EXPANSIONS_MAX);
-        for (schema, table) in names.tables() {
+        for (schema, table) in tables {
             let word = crate::schemas::stored(schema, table);
             let named = split_version(&word);
             if let Some(view) = query_view(&named.name, true, scope)? {

@@ -17,10 +17,10 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
+use alluvium_sql::ASSIGN;
+
 use super::function::Function;
 use super::operand::{Kind, Scope};
-
-pub(crate) const ASSIGN: &str = "assign_to_column";
 
 pub(crate) fn marker() -> ScalarUDF {
     ScalarUDF::from(Marker { signature: Signature::variadic_any(Volatility::Immutable) })

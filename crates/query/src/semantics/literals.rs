@@ -28,10 +28,9 @@ impl Literals {
     ///
     /// # Errors
     /// For a literal beyond the range of a double.
-    pub(crate) fn of(syntax: &impl Visit) -> Result<Self, Error> {
-        let mut literals = Self::default();
-        match syntax.walk(&mut literals) {
-            ControlFlow::Continue(()) => Ok(literals),
+    pub(crate) fn add(&mut self, syntax: &impl Visit) -> Result<(), Error> {
+        match syntax.walk(self) {
+            ControlFlow::Continue(()) => Ok(()),
             ControlFlow::Break(text) => Err(Error::InvalidStatement {
                 message: format!("{text:?} is out of range for type double precision"),
             }),

@@ -70,7 +70,7 @@ mod windows;
 mod zones;
 
 pub(crate) use arrays::any_of;
-pub(crate) use assignment::{ASSIGN, marker};
+pub(crate) use assignment::marker;
 pub(crate) use dialect::dialect_marker;
 pub(crate) use frames::exclusion_marker;
 pub(crate) use guards::{GUARDS, guarded_filter};

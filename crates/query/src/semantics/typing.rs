@@ -33,12 +33,18 @@ use crate::functions::aggregate::Aggregate;
 #[derive(Debug)]
 pub(crate) struct Typing {
     pub(super) literals: Literals,
-    pub(super) mode: SqlMode,
+    pub(crate) mode: SqlMode,
 }
 
 impl Typing {
     pub(crate) fn of(syntax: &impl Visit, mode: SqlMode) -> Result<Self, Error> {
-        Ok(Self { literals: Literals::of(syntax)?, mode })
+        let mut typing = Self::without_literals(mode);
+        typing.add(syntax).map(|()| typing)
+    }
+
+    /// Adds an expression that becomes a part of the statement.
+    pub(crate) fn add(&mut self, syntax: &impl Visit) -> Result<(), Error> {
+        self.literals.add(syntax)
     }
 
     pub(crate) fn without_literals(mode: SqlMode) -> Self {

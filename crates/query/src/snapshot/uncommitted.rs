@@ -28,7 +28,7 @@ use crate::spill::spool::Spool;
 /// The changes of a transaction, by dataset.
 #[derive(Debug, Clone, Default)]
 pub struct Pending {
-    /// Tables that exist only here, such as the source rows of a `MERGE`.
+    /// Tables that exist only here, such as the rows that `RETURNING` reads.
     made: BTreeMap<String, DatasetAt>,
     /// The declared types of their columns.
     pub(super) declared_types: BTreeMap<DatasetKey, BTreeMap<String, String>>,
@@ -63,6 +63,15 @@ pub struct BoundColumns {
     pub schema: Schema,
     /// By column name.
     pub declared_types: BTreeMap<String, String>,
+}
+
+/// A table for the rows that pass from one query of a statement to another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IntermediateTable {
+    /// The name to [bind](Pending::bind) it to.
+    pub name: String,
+    /// Its columns.
+    pub columns: BoundColumns,
 }
 
 /// The settings of a session that decide what a table's name means.
@@ -277,13 +286,6 @@ impl Pending {
             Arc::make_mut(&mut changed.hidden).extend(keys);
         }
         Ok(())
-    }
-
-    /// Returns what a question sees that is asked of these rows of a dataset, and of nothing else.
-    #[must_use]
-    pub fn showing(&self, dataset: DatasetKey, rows: Spool) -> Self {
-        let only = ChangedRows { rows, is_all: true, ..ChangedRows::default() };
-        Self { changed: BTreeMap::from([(dataset, only)]), only: None, ..self.clone() }
     }
 
     /// Returns what was changed, by dataset.

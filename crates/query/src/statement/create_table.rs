@@ -2,8 +2,8 @@
 
 use crate::lower::result::declared_types;
 use crate::parse::normalized;
-use crate::parse::writes::NOTHING;
 use crate::snapshot::uncommitted::BoundColumns;
+use alluvium_sql::markers::NOTHING;
 use alluvium_types::Dialect;
 use std::sync::Arc;
 

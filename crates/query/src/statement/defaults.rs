@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::catalog::postgres::identifiers::named;
-use crate::mode::TextStyle;
+use crate::mode::{SqlMode, TextStyle};
 use crate::parse::calls::{arguments, call};
 use crate::parse::parameters::Literal;
 use crate::parse::statement::Statement;
@@ -24,7 +24,6 @@ use alluvium_state_machine::{View, catalog};
 use alluvium_types::{DatasetKey, Object, Schema, SequenceDefault, SequenceId};
 
 use super::stored_dates::{cast_to_dates, rewrite_constant};
-use super::values::is_default;
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::walk::{Walk as _, WalkMut as _};
 use crate::parse::{has_subquery, parse_predicate};
@@ -182,26 +181,18 @@ impl VisitorMut for ByReference<'_> {
     }
 }
 
-/// Replaces the keyword `DEFAULT` by a column's default, which is NULL unless it has another.
-pub(super) fn resolve(
-    value: &mut Expr,
-    default: Option<&String>,
-    column: &Field,
-    (dialect, style): (Dialect, TextStyle),
-) -> Result<(), Error> {
-    if is_default(value) {
-        *value = default
-            .map_or_else(|| Ok(Expr::value(Value::Null)), |text| parsed(text, column, dialect))?;
-        // The marker also keeps the style of the session from what it encloses.
-        if style != TextStyle::default() && !matches!(value, Expr::Value(_)) {
-            let own = match style.date_order == DateOrder::default() {
-                true => value.clone(),
-                false => cast_to_dates(value.clone(), column.data_type()),
-            };
-            *value = call(IN_DIALECT, vec![own, build::text(dialect.name())]);
-        }
+/// Returns what the keyword `DEFAULT` stands for in a column: NULL, unless it has another default.
+pub(super) fn value(stored: Option<&str>, column: &Field, mode: &SqlMode) -> Result<Expr, Error> {
+    let Some(stored) = stored else { return Ok(Expr::value(Value::Null)) };
+    let mut value = parsed(stored, column, mode.dialect)?;
+    if mode.style == TextStyle::default() || matches!(value, Expr::Value(_)) {
+        return Ok(value);
     }
-    Ok(())
+    if mode.style.date_order != DateOrder::default() {
+        value = cast_to_dates(value, column.data_type());
+    }
+    // The marker also keeps the style of the session from what it encloses.
+    Ok(call(IN_DIALECT, vec![value, build::text(mode.dialect.name())]))
 }
 
 /// Returns the text to store for the default of a column; none for NULL.

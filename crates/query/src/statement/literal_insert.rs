@@ -10,7 +10,6 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema as ArrowSchema;
 use datafusion::sql::sqlparser::tokenizer::Token;
 
-use super::insert::replaces_whole_rows;
 use super::tokens::{Cell, cell, keywords, name, parenthesized, separated, sign, values};
 use crate::parse::cursor::Cursor;
 use crate::parse::is_main;
@@ -125,4 +124,18 @@ fn conflict(cursor: &mut Cursor<'_>) -> Option<Conflict> {
         name(cursor).filter(|source| *source == column)
     })?;
     Some(Conflict { target, assigned })
+}
+
+/// Returns whether an `INSERT` of `inserted` has all columns of a table, its conflict target is the
+/// key, and its `DO UPDATE` assigns all other columns.
+fn replaces_whole_rows(
+    (all, key): (&[String], &[String]),
+    inserted: &[String],
+    target: Option<&[String]>,
+    assigned: &[String],
+) -> bool {
+    let is_key =
+        |named: &[String]| named.len() == key.len() && key.iter().all(|it| named.contains(it));
+    target.is_none_or(is_key)
+        && all.iter().all(|it| inserted.contains(it) && (key.contains(it) || assigned.contains(it)))
 }

@@ -14,7 +14,7 @@ use alluvium_types::{Footing, Object, PolicySetting, SchemaChange, ViewDefinitio
 
 use crate::error::{Error, nearest, unsupported};
 use crate::name_lookup::{object, table_not_found};
-use crate::parse::{MAIN, Relation, build, parse_change};
+use crate::parse::{MAIN, Relation, build, is_write, parse_change};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
@@ -26,11 +26,10 @@ use grants::{AccessStatement, ParsedAccess};
 use history::{HistoryStatement, ParsedHistory};
 use index::{IndexStatement, ParsedIndex};
 use maintenance::ParsedMaintenance;
-use modify::Modification;
 use pin::ParsedPin;
+use writes::{Modification, NewRows, Step};
 
 mod alter_table;
-mod capture;
 pub(crate) mod checks;
 pub(crate) mod clones;
 mod column_clauses;
@@ -44,7 +43,6 @@ pub(crate) mod ddl;
 pub(crate) mod defaults;
 pub(crate) mod delete_keys;
 pub(crate) mod describe;
-mod dml;
 mod drop;
 mod extension;
 mod generated;
@@ -52,28 +50,23 @@ pub(crate) mod grants;
 pub(crate) mod history;
 mod identity;
 pub(crate) mod index;
-mod insert;
 pub(crate) mod key_filter;
 pub(crate) mod key_update;
 mod layout;
 pub(crate) mod literal_insert;
 pub(crate) mod maintenance;
-mod merge;
-pub(crate) mod modify;
 pub(crate) mod pin;
 mod query_view;
 mod rename_column;
 mod reshape;
-mod returning;
 mod retype;
 pub(crate) mod scans;
 mod sequence;
 mod stored_dates;
 mod target;
 mod tokens;
-mod values;
 pub(crate) mod view_sql;
-pub(crate) mod with_writes;
+pub(crate) mod writes;
 
 pub(crate) use target::{Unqualified, plain_table};
 
@@ -154,8 +147,8 @@ pub enum Change {
     Modify(Box<Modification>),
     /// DDL that runs as a transaction.
     Define(Ddl),
-    /// A statement with writes in its `WITH` clause.
-    With(with_writes::Steps),
+    /// A statement with writes in its `WITH` clause. The last step has its result.
+    With(Vec<Step>),
 }
 
 /// A dataset to be registered.
@@ -171,25 +164,9 @@ pub struct NewTable {
     pub if_absent: bool,
 }
 
-/// Rows to be added.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NewRows {
-    /// The dataset.
-    pub name: String,
-    /// The columns that the answer of `rows` stands for, in its order; the others are NULL.
-    pub columns: Vec<String>,
-    /// The question whose answer is added.
-    pub rows: Statement,
-    /// Whether they say themselves what they are: then they are the same however often they are asked for.
-    pub is_literal: bool,
-    /// Whether they take the place of rows with the same keys.
-    pub replaces: bool,
-    /// The question that is asked of the new rows alone.
-    pub returning: Option<Statement>,
-}
-
-/// A parsed statement that changes something. Only the first variant is in the standard grammar.
+/// A parsed statement that changes something. Only the first two are in the standard grammar.
 pub(crate) enum ParsedChange {
+    Write(Statement, Box<SqlStatement>),
     Statement(Box<SqlStatement>),
     View(ParsedView),
     Access(ParsedAccess),
@@ -207,7 +184,10 @@ impl ParsedChange {
     pub(crate) fn new(sql: &Statement) -> Result<Self, Error> {
         match Self::extension(sql)? {
             Some(extension) => Ok(extension),
-            None => Ok(Self::Statement(Box::new(parse_change(sql)?))),
+            None => Ok(match parse_change(sql)? {
+                tree if is_write(&tree) => Self::Write(sql.clone(), Box::new(tree)),
+                tree => Self::Statement(Box::new(tree)),
+            }),
         }
     }
 
@@ -260,7 +240,10 @@ impl Planner {
         memory_bytes: usize,
     ) -> Result<Change, Error> {
         let within = (scope, memory_bytes);
-        let change = match text {
+        Ok(match text {
+            ParsedChange::Write(sql, tree) => {
+                Box::pin(self.write(&sql, *tree, scope, memory_bytes)).await?
+            }
             ParsedChange::Statement(statement) => {
                 Box::pin(self.standard(*statement, within)).await?
             }
@@ -278,28 +261,17 @@ impl Planner {
             ParsedChange::Catalog(parsed) => Change::Catalog(self.catalog_change(parsed, scope)?),
             ParsedChange::Pin(pin) => self.pin_change(pin, scope)?,
             ParsedChange::Maintenance(text) => self.maintenance_change(text, scope)?,
-        };
-        self.check_returning(&change, scope, memory_bytes).await?;
-        Ok(change)
+        })
     }
 
-    /// Analyzes a statement of the standard grammar.
+    /// Analyzes DDL of the standard grammar.
     #[expect(clippy::wildcard_enum_match_arm, reason = "whatever else there is, is not done")]
     async fn standard(
         &self,
         statement: SqlStatement,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Change, Error> {
-        if let Some(steps) = with_writes::steps(&statement, scope)? {
-            return Ok(Change::With(steps));
-        }
-        let (with, statement) = modify::split_with(statement);
-
         match statement {
-            SqlStatement::Insert(insert) => self.insert(insert, with, (scope, memory_bytes)).await,
-            SqlStatement::Delete(delete) => self.delete(delete, with, (scope, memory_bytes)).await,
-            SqlStatement::Update(update) => self.update(update, with, (scope, memory_bytes)).await,
-            SqlStatement::Merge(merge) => self.merge(merge, with, (scope, memory_bytes)).await,
             SqlStatement::CreateTable(create) => {
                 Ok(self.create(create, (scope, memory_bytes)).await?.into_change())
             }
@@ -358,20 +330,11 @@ fn column(dataset: &DatasetAt, name: &ObjectName) -> Result<String, Error> {
 
 /// Spells a column as a schema does.
 fn spelled(columns: &Schema, word: &Ident) -> Result<String, Error> {
-    let names = || columns.fields().iter().map(|field| field.name().as_str());
-    if let Some(exact) = names().find(|name| *name == word.value) {
-        return Ok(exact.to_owned());
-    }
-    let folded = word.value.to_lowercase();
-    let mut alike =
-        names().filter(|name| word.quote_style.is_none() && name.to_lowercase() == folded);
-    match (alike.next(), alike.next()) {
-        (Some(only), None) => Ok(only.to_owned()),
-        _ => Err(Error::ColumnNotFound {
-            name: word.value.clone(),
-            suggestion: nearest(&word.value, names()),
-        }),
-    }
+    let found = alluvium_sql::column_named(columns, word).map(|it| it.name().clone());
+    found.ok_or_else(|| Error::ColumnNotFound {
+        name: word.value.clone(),
+        suggestion: nearest(&word.value, columns.fields().iter().map(|it| it.name().as_str())),
+    })
 }
 
 /// Returns the words that name a statement: its verb, any modifiers, and the type of its object.

@@ -46,7 +46,7 @@ impl Planner {
         let query = Statement::from(&*scope.text).with_tokens(tokens.to_vec());
         let scope = Arc::new(QueryScope { bound: Arc::default(), ..QueryScope::clone(scope) });
         let names = self.resolve(&query, &scope)?.2;
-        Box::pin(self.bind_views(&names, &scope, PLANNING_BYTES)).await?;
+        Box::pin(self.bind_views(&Vec::from_iter(names.tables()), &scope, PLANNING_BYTES)).await?;
         let literals = self.typed_literals(&query, &scope)?;
         for token in tokens {
             match &mut token.token {

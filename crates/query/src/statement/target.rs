@@ -39,21 +39,6 @@ impl VisitorMut for Unqualified<'_> {
     }
 }
 
-/// Returns the name of a table that is used without a join, and what else the statement calls it.
-#[expect(clippy::wildcard_enum_match_arm, reason = "few of many forms have a name")]
-pub(super) fn one_table(table: &TableWithJoins) -> Result<(ObjectName, Option<Ident>), Error> {
-    let mut plain = table.clone();
-    let alias = match &mut plain.relation {
-        TableFactor::Table { alias, .. }
-            if alias.as_ref().is_some_and(|it| it.columns.is_empty()) =>
-        {
-            alias.take().map(|alias| alias.name)
-        }
-        _ => None,
-    };
-    plain_table(&plain).map(|name| (name.clone(), alias))
-}
-
 /// Returns the name of a table that is used without an alias or a join.
 #[expect(clippy::wildcard_enum_match_arm, reason = "few of many forms are a plain name")]
 pub(crate) fn plain_table(table: &TableWithJoins) -> Result<&ObjectName, Error> {

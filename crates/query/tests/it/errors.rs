@@ -25,7 +25,7 @@ async fn everything_but_questions_is_refused() {
         "RESET datafusion.execution.batch_size",
         "SELECT 1 INTO x",
         "WITH x AS (INSERT INTO t VALUES (1) RETURNING id) SELECT * FROM x",
-        "EXPLAIN INSERT INTO t VALUES (1)",
+        "EXPLAIN ANALYZE INSERT INTO t VALUES (1)",
         "EXPLAIN ANALYZE DELETE FROM t",
         "BEGIN",
         "PREPARE p AS SELECT 1",

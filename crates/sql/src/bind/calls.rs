@@ -101,6 +101,9 @@ impl Binder<'_> {
         {
             return self.in_dialect(dialect, |binder| binder.written_call(function, written));
         }
+        if let Some(action) = self.merge_action_for(&name, written.args) {
+            return Ok(action);
+        }
         let result = self.written_call(function, written)?;
         Ok(self.typed_result(&name, result))
     }

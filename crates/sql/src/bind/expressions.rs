@@ -44,10 +44,8 @@ impl Binder<'_> {
         match expr {
             Syntax::Value(value) => literals::value(&value.value, self.options.dialect),
             Syntax::Interval(interval) => self.interval(interval),
-            Syntax::Identifier(name) => self.name(std::slice::from_ref(&name.value)),
-            Syntax::CompoundIdentifier(parts) => {
-                self.name(&Vec::from_iter(parts.iter().map(|it| it.value.clone())))
-            }
+            Syntax::Identifier(name) => self.identifier(std::slice::from_ref(name)),
+            Syntax::CompoundIdentifier(parts) => self.identifier(parts),
             Syntax::QualifiedWildcard(table, _) => {
                 Ok(self.whole_row(&self.range(&parts_of(table)?)?))
             }

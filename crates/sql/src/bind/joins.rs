@@ -46,9 +46,17 @@ impl Binder<'_> {
         let Some((first, others)) = tables.split_first() else {
             return Ok(Source { rel: Rel::UNIT, scope: Scope::default(), order: Vec::new() });
         };
+        let first = self.joined(first)?;
+        self.cross_joined(first, others)
+    }
+
+    pub(super) fn cross_joined(
+        &mut self,
+        first: Source,
+        others: &[ast::TableWithJoins],
+    ) -> Result<Source> {
         let cross =
             Join { kind: JoinKind::Inner, is_swapped: false, constraint: &JoinConstraint::None };
-        let first = self.joined(first)?;
         others
             .iter()
             .try_fold(first, |left, next| self.join(left, cross, &|binder| binder.joined(next)))
@@ -105,7 +113,7 @@ impl Binder<'_> {
     }
 
     /// Two tables may have one name as long as their columns differ.
-    fn check_names(&self, left: &Scope, right: &Scope) -> Result<()> {
+    pub(super) fn check_names(&self, left: &Scope, right: &Scope) -> Result<()> {
         for table in right.tables.iter().filter(|it| !it.name.is_empty()) {
             let namesakes = left.tables.iter().filter(|other| other.name == table.name);
             let mut names = namesakes.flat_map(|it| &it.columns).map(|id| &self.columns[*id].name);
@@ -119,13 +127,15 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn mark_presence(&mut self, side: &mut Source) {
+    /// Adds a column that is NULL only where an outer join has no row of a side.
+    pub(super) fn mark_presence(&mut self, side: &mut Source) -> ColumnId {
         let presence = self.column_for("present", &Expr::TRUE);
         side.scope
             .tables
             .iter_mut()
             .for_each(|table| table.presence = table.presence.or(Some(presence)));
         side.rel.add(Op::Extend, vec![(presence, Expr::TRUE)]);
+        presence
     }
 
     /// Returns the left and the right column for each name of `USING` or `NATURAL`.

@@ -1,5 +1,7 @@
 //! A whole query: its body with `WITH`, `ORDER BY` and `LIMIT`, and its use as a subquery.
 
+use alluvium_types::LockMode;
+use arrow::datatypes::FieldRef;
 use sqlparser::ast::{self, SetExpr};
 
 use super::Binder;
@@ -31,14 +33,23 @@ impl Binder<'_> {
         query: &ast::Query,
         bind_body: &mut dyn FnMut(&mut Self, &SetExpr) -> Result<Output>,
     ) -> Result<Output> {
+        self.query_into(query, &[], bind_body)
+    }
+
+    /// As [`Self::query_around`], for a query whose result is assigned to some columns.
+    pub(super) fn query_into(
+        &mut self,
+        query: &ast::Query,
+        assigned: &[FieldRef],
+        bind_body: &mut dyn FnMut(&mut Self, &SetExpr) -> Result<Output>,
+    ) -> Result<Output> {
         let ast::Query {
             with,
             body,
             order_by,
             limit_clause,
             fetch,
-            // They change no result. The caller makes its commit depend on the rows.
-            locks: _,
+            locks,
             for_clause,
             settings,
             format_clause,
@@ -57,10 +68,18 @@ impl Binder<'_> {
             }
             Some(other) => return unsupported(other.to_string()),
         };
+        // They change no result. The caller makes its commit depend on the rows.
+        let modes = locks.iter().map(|lock| match lock.lock_type {
+            ast::LockType::Share => LockMode::Shared,
+            ast::LockType::Update => LockMode::Exclusive,
+        });
+        self.write.lock = self.write.lock.max(modes.max());
         let visible = self.ctes.len();
         with.iter().try_for_each(|with| self.with(with))?;
         let mut output = match body.as_ref() {
-            SetExpr::Select(select) => self.nested(|binder| binder.select(select, order))?,
+            SetExpr::Select(select) => {
+                self.nested(|binder| binder.select(select, order, assigned))?
+            }
             _ if order.is_empty() => bind_body(self, body)?,
             SetExpr::Query(inner)
                 if inner.body.as_select().is_some()
@@ -82,7 +101,7 @@ impl Binder<'_> {
 
     pub(super) fn body(&mut self, body: &SetExpr) -> Result<Output> {
         match body {
-            SetExpr::Select(select) => self.nested(|binder| binder.select(select, &[])),
+            SetExpr::Select(select) => self.nested(|binder| binder.select(select, &[], &[])),
             SetExpr::Query(query) => self.query(query),
             SetExpr::Values(values) => self.nested(|binder| binder.values(values)),
             SetExpr::SetOperation { left, op, set_quantifier, right } => {

@@ -17,6 +17,8 @@ const DEFAULT_SCHEMA: &str = "public";
 #[derive(Default)]
 pub(super) struct Level {
     pub(super) scope: Scope,
+    /// The columns that hide others from a name without a table: the target's, in `RETURNING`.
+    pub(super) preferred: Vec<ColumnId>,
     /// The earlier items of `FROM`, which only a lateral item can read.
     pub(super) lateral: Vec<Scope>,
     pub(super) clause: Clause,
@@ -106,6 +108,24 @@ impl Scope {
         self.stored.extend(&other.stored);
         self
     }
+
+    /// Returns it without its first table.
+    pub(super) fn without_first(mut self) -> Self {
+        let first = self.tables.remove(0).columns;
+        self.columns.retain(|id| !first.contains(id));
+        self.stored.retain(|(id, _)| !first.contains(id));
+        self
+    }
+
+    pub(super) fn rename(&mut self, new: &BTreeMap<ColumnId, ColumnId>) {
+        let of_tables = self.tables.iter_mut().flat_map(|it| {
+            it.columns.iter_mut().chain(&mut it.key).chain(&mut it.system).chain(&mut it.presence)
+        });
+        let stored = self.stored.iter_mut().flat_map(|(id, position)| [id, position]);
+        for id in self.columns.iter_mut().chain(of_tables).chain(stored) {
+            *id = *new.get(id).unwrap_or(id);
+        }
+    }
 }
 
 impl Binder<'_> {
@@ -194,10 +214,11 @@ impl Binder<'_> {
     /// Finds a column in the innermost query that has it.
     pub(super) fn column(&mut self, table: &[String], name: &str) -> Result<Option<ColumnId>> {
         let is_exact = self.has_table(table);
-        for Level { scope, .. } in self.levels.iter().rev() {
+        for Level { scope, preferred, .. } in self.levels.iter().rev() {
             let tables = scope.tables.iter().filter(|it| it.is_called(table, is_exact));
             let system = tables.clone().flat_map(|it| &it.system);
             let found = match table {
+                [] if let Some(id) = self.only_named(preferred.iter(), name)? => Some(id),
                 [] => self.only_named(scope.columns.iter().chain(system), name)?,
                 _ => self.only_named(tables.flat_map(|it| &it.columns).chain(system), name)?,
             };
@@ -210,6 +231,23 @@ impl Binder<'_> {
             return Ok(Some(id));
         }
         Ok(None)
+    }
+
+    /// Returns the name of the columns in scope that differ from a word in case, if they agree on it.
+    pub(super) fn only_spelling(&self, table: &[String], word: &str) -> Option<String> {
+        let (folded, is_exact) = (word.to_lowercase(), self.has_table(table));
+        let scopes = self.levels.iter().map(|level| &level.scope);
+        let columns = scopes.flat_map(|scope| match table {
+            [] => scope.columns.clone(),
+            _ => {
+                let tables = scope.tables.iter().filter(|it| it.is_called(table, is_exact));
+                tables.flat_map(|it| it.columns.clone()).collect()
+            }
+        });
+        let mut names =
+            columns.map(|id| &self.columns[id].name).filter(|it| it.to_lowercase() == folded);
+        let first = names.next()?;
+        names.all(|it| it == first).then(|| first.clone())
     }
 
     pub(super) fn only_named<'c>(

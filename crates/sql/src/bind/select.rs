@@ -1,5 +1,6 @@
 //! `SELECT`: its clauses are bound over the columns of `FROM`, and then applied in SQL's order.
 
+use arrow::datatypes::FieldRef;
 use sqlparser::ast;
 
 use super::Binder;
@@ -68,6 +69,7 @@ impl Binder<'_> {
         &mut self,
         select: &ast::Select,
         order: &[ast::OrderByExpr],
+        assigned: &[FieldRef],
     ) -> Result<Output> {
         check_clauses(select)?;
         let source = self.from(&select.from)?;
@@ -77,10 +79,13 @@ impl Binder<'_> {
         }
         self.define_windows(&select.named_window)?;
         self.level().clause = Clause::windowed("SELECT").with_sets();
-        let has_keys = select.distinct.is_some()
-            || !matches!(&select.group_by, ast::GroupByExpr::Expressions(keys, _) if keys.is_empty());
-        self.level().subqueries = has_keys.then(Vec::new);
-        self.level().items = self.select_list(select)?;
+        let has_groups =
+            !matches!(&select.group_by, ast::GroupByExpr::Expressions(keys, _) if keys.is_empty());
+        self.level().subqueries = (has_groups || select.distinct.is_some()).then(Vec::new);
+        // A key that is equal to an item would differ from the marked one.
+        let assigned = if has_groups || !order.is_empty() { &[] } else { assigned };
+        self.level().items =
+            self.select_list(&select.projection, !select.from.is_empty(), assigned)?;
         block.order = self.sort_keys(order, &select.projection)?;
         match &select.distinct {
             None | Some(ast::Distinct::All) => {}

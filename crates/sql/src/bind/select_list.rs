@@ -1,9 +1,11 @@
 //! The select list: `*`, and the names of result columns.
 
-use super::names::written_name;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, FieldRef};
 use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
 
+use super::arrays::as_array;
+use super::names::written_name;
+use super::writes::keep_exact;
 use super::{Binder, parts_of};
 use crate::columns::{ColumnId, ColumnSet};
 use crate::error::{Error, Result, invalid, refuse, unsupported};
@@ -39,9 +41,15 @@ fn set_instance(expr: &mut Expr, instance: usize) {
 }
 
 impl Binder<'_> {
-    pub(super) fn select_list(&mut self, select: &ast::Select) -> Result<Vec<Item>> {
+    /// `assigned` has the columns that the items are assigned to, if they are.
+    pub(super) fn select_list(
+        &mut self,
+        list: &[SelectItem],
+        has_tables: bool,
+        assigned: &[FieldRef],
+    ) -> Result<Vec<Item>> {
         let mut items = Vec::new();
-        for (position, item) in select.projection.iter().enumerate() {
+        for (position, item) in list.iter().enumerate() {
             if ITEMS_MAX < items.len() {
                 break;
             }
@@ -54,7 +62,7 @@ impl Binder<'_> {
                 SelectItem::ExprWithAlias { expr, alias } => {
                     Item::named(&alias.value, self.expr(expr)?)
                 }
-                SelectItem::Wildcard(_) if select.from.is_empty() => {
+                SelectItem::Wildcard(_) if !has_tables => {
                     return invalid("SELECT * with no tables specified is not valid");
                 }
                 SelectItem::Wildcard(options) => {
@@ -73,10 +81,16 @@ impl Binder<'_> {
             if item.expr.is_volatile() && items.iter().any(|it| it.expr == item.expr) {
                 set_instance(&mut item.expr, position);
             }
-            match self.struct_fields(&item.expr) {
-                Some(fields) => items.extend(fields),
-                None => items.push(Item { position: Some(position), ..item }),
+            if let Some(fields) = self.struct_fields(&item.expr) {
+                items.extend(fields);
+                continue;
             }
+            match assigned.get(items.len()) {
+                Some(column) if column.data_type().is_nested() => as_array(&mut item.expr),
+                Some(column) => keep_exact(&mut item.expr, column),
+                None => {}
+            }
+            items.push(Item { position: Some(position), ..item });
         }
         match items.len() {
             ..=ITEMS_MAX => Ok(items),

@@ -40,6 +40,13 @@ fn align(sides: &mut [Output; 2]) -> Result<()> {
     Ok(())
 }
 
+fn width_of(rows: &[Vec<Expr>]) -> Result<usize> {
+    match rows.first().map_or(0, Vec::len) {
+        width if 0 < width && rows.iter().all(|row| row.len() == width) => Ok(width),
+        _ => invalid("VALUES lists must all be the same length, and not empty"),
+    }
+}
+
 impl Binder<'_> {
     pub(super) fn set_operation(
         &mut self,
@@ -111,12 +118,7 @@ impl Binder<'_> {
         let written = rows;
         let mut rows =
             rows.iter().map(|row| self.exprs(&row.content)).collect::<Result<Vec<_>>>()?;
-        let width = rows.first().map_or(0, Vec::len);
-        if width == 0 || rows.iter().any(|row| row.len() != width) {
-            return invalid("VALUES lists must all be the same length, and not empty");
-        }
-        let mut columns = Vec::new();
-        for nth in 0..width {
+        for nth in 0..width_of(&rows)? {
             // A double would round such an integer, so the fractions beside it are exact.
             let is_long = |cell: &Expr| matches!(cell.kind, Kind::Literal(Literal::Integer(it)) if 1 << f64::MANTISSA_DIGITS < it.unsigned_abs());
             if rows.iter().any(|row| is_long(&row[nth])) {
@@ -127,7 +129,14 @@ impl Binder<'_> {
                     }
                 }
             }
+        }
+        self.rows_of(rows)
+    }
 
+    /// Returns bound `VALUES` lists as a query.
+    pub(super) fn rows_of(&mut self, mut rows: Vec<Vec<Expr>>) -> Result<Output> {
+        let mut columns = Vec::new();
+        for nth in 0..width_of(&rows)? {
             let catalog_type =
                 self.unify_text_search(rows.iter_mut().map(|row| &mut row[nth]).collect());
             self.unify(rows.iter_mut().map(|row| &mut row[nth]).collect(), Role::Alternative);

@@ -7,15 +7,22 @@ use super::from::Source;
 use super::query::Output;
 use super::search::{self, Search};
 use crate::columns::ColumnId;
-use crate::error::{Result, invalid, refuse};
+use crate::error::{Result, invalid, malformed, refuse};
 use crate::rel::{Op, Rel, Sharing};
 
 pub(super) struct Cte {
     name: String,
-    output: Output,
+    /// `None` for a write without `RETURNING`.
+    output: Option<Output>,
     is_used: bool,
     /// The last columns, which `SEARCH` and `CYCLE` add, as the recursive term reads them.
     added: Vec<ColumnId>,
+}
+
+impl Cte {
+    fn new(alias: &ast::TableAlias, output: Option<Output>) -> Self {
+        Self { name: alias.name.value.clone(), output, is_used: false, added: Vec::new() }
+    }
 }
 
 impl Binder<'_> {
@@ -24,35 +31,62 @@ impl Binder<'_> {
         ast::With { with_token: _, recursive, cte_tables }: &ast::With,
     ) -> Result<()> {
         let first = self.ctes.len();
-        for ast::Cte { alias, query, from, materialized, closing_paren_token: _ } in cte_tables {
-            refuse(&[(from.is_some(), "FROM after a WITH query")])?;
-            let name = alias.name.value.clone();
-            if self.ctes[first..].iter().any(|other| other.name == name) {
-                return invalid(format!("WITH query name {name:?} specified more than once"));
-            }
-            let clauses = search::clauses(query);
-            let output = match recursive {
-                _ if !clauses.is_empty() => {
-                    let query = ast::Query { order_by: None, ..query.as_ref().clone() };
-                    let output = self.query_around(&query, &mut |binder, body| {
-                        binder.recursion(alias, body, &clauses)
-                    })?;
-                    if !*recursive || !matches!(output.rel.op, Op::Recursive { .. }) {
-                        return invalid("SEARCH and CYCLE need a recursive query");
-                    }
-                    output
-                }
-                true => self
-                    .query_around(query, &mut |binder, body| binder.recursion(alias, body, &[]))?,
-                false => self.query(query)?,
-            };
-            let mut output = self.named(output, alias)?;
-            if let Some(sharing) = sharing(&output.rel, materialized.as_ref()) {
-                output.rel = output.rel.shared(self.copies.new_id(), sharing);
-            }
-            self.ctes.push(Cte { name, output, is_used: false, added: Vec::new() });
+        for cte in cte_tables {
+            self.check_new_cte(cte, first)?;
+            self.add_cte(cte, *recursive)?;
         }
         Ok(())
+    }
+
+    /// `first` is the position of the first query of its `WITH` clause.
+    pub(super) fn check_new_cte(&self, cte: &ast::Cte, first: usize) -> Result<()> {
+        refuse(&[(cte.from.is_some(), "FROM after a WITH query")])?;
+        let name = &cte.alias.name.value;
+        match self.ctes[first..].iter().any(|other| other.name == *name) {
+            true => invalid(format!("WITH query name {name:?} specified more than once")),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn add_cte(&mut self, cte: &ast::Cte, is_recursive: bool) -> Result<()> {
+        let ast::Cte { alias, query, from: _, materialized, closing_paren_token: _ } = cte;
+        let clauses = search::clauses(query);
+        let output = if !clauses.is_empty() {
+            let query = ast::Query { order_by: None, ..query.as_ref().clone() };
+            let output = self.query_around(&query, &mut |binder, body| {
+                binder.recursion(alias, body, &clauses)
+            })?;
+            if !is_recursive || !matches!(output.rel.op, Op::Recursive { .. }) {
+                return invalid("SEARCH and CYCLE need a recursive query");
+            }
+            output
+        } else if is_recursive {
+            self.query_around(query, &mut |binder, body| binder.recursion(alias, body, &[]))?
+        } else {
+            self.query(query)?
+        };
+        let mut output = self.named(output, alias)?;
+        if let Some(sharing) = sharing(&output.rel, materialized.as_ref()) {
+            output.rel = output.rel.shared(self.copies.new_id(), sharing);
+        }
+        self.ctes.push(Cte::new(alias, Some(output)));
+        Ok(())
+    }
+
+    /// Makes the name of a `WITH` query mean some rows.
+    pub(super) fn define_cte(
+        &mut self,
+        alias: &ast::TableAlias,
+        rows: Option<Output>,
+    ) -> Result<()> {
+        let output = rows.map(|it| self.named(it, alias)).transpose()?;
+        self.ctes.push(Cte::new(alias, output));
+        Ok(())
+    }
+
+    /// Removes the `WITH` query that was added last, and returns its rows.
+    pub(super) fn take_cte(&mut self) -> Output {
+        self.ctes.pop().and_then(|it| it.output).expect("a query was just added")
     }
 
     /// Returns a copy of the innermost `WITH` query of a name.
@@ -61,10 +95,16 @@ impl Binder<'_> {
             return Ok(None);
         };
         let cte = &mut self.ctes[nth];
+        let Some(output) = &cte.output else {
+            return malformed(format!(
+                "WITH query {:?} does not have a RETURNING clause",
+                cte.name
+            ));
+        };
         if std::mem::replace(&mut cte.is_used, true) {
-            self.copies.count_rel(&cte.output.rel)?;
+            self.copies.count_rel(&output.rel)?;
         }
-        let (output, count) = (cte.output.clone(), cte.output.items.len() - cte.added.len());
+        let (output, count) = (output.clone(), output.items.len() - cte.added.len());
         let mut source = self.derived(output);
         self.ctes[nth].added = source.scope.columns.split_off(count);
         Ok(Some(source))
@@ -107,7 +147,7 @@ impl Binder<'_> {
             Vec::from_iter(self.projection(first.items.clone()).into_iter().map(|it| it.0));
         let added = columns[own.len()..].to_vec();
         let output = self.named(self.output_of(Op::WorkTable { id, columns }.over([])), alias)?;
-        self.ctes.push(Cte { name: alias.name.value.clone(), output, is_used: false, added });
+        self.ctes.push(Cte { added, ..Cte::new(alias, Some(output)) });
         let mut step = self.body(right)?;
         let added = self.ctes.pop().map(|it| it.added).unwrap_or_default();
         if !added

@@ -9,6 +9,7 @@ use arrow::datatypes::DataType;
 use sqlparser::ast::BinaryOperator;
 
 use super::{Decorrelator, has_one_row, take_order};
+use crate::columns::ColumnSet;
 use crate::error::{Result, invalid};
 use crate::expr::{Expr, Internal, Kind, Literal, SubqueryKind, Unary};
 use crate::rel::{JoinKind, Op, Rel, Sharing, pass_on};
@@ -74,7 +75,7 @@ impl Decorrelator<'_> {
 
     /// Replaces the subqueries of an expression by columns that it adds to `rows`. The expression
     /// is evaluated only for rows that satisfy `guard`.
-    pub(super) fn value(&mut self, expr: &mut Expr, rows: &mut Rel, guard: &[Expr]) -> Result<()> {
+    pub(crate) fn value(&mut self, expr: &mut Expr, rows: &mut Rel, guard: &[Expr]) -> Result<()> {
         if !expr.has_subquery() {
             return Ok(());
         }
@@ -82,7 +83,7 @@ impl Decorrelator<'_> {
             *expr = self.result(search);
         }
         if let Kind::Subquery(_, subquery) = &mut expr.kind {
-            *expr = self.scalar(subquery.take(), rows, guard)?;
+            *expr = self.only_row(subquery.take(), rows, guard)?.remove(0);
             return Ok(());
         }
         let is_plain =
@@ -94,29 +95,40 @@ impl Decorrelator<'_> {
         Ok(())
     }
 
-    fn scalar(&mut self, subquery: Rel, rows: &mut Rel, guard: &[Expr]) -> Result<Expr> {
+    /// Returns the values of a subquery that has at most one row for each of `rows`, and adds the
+    /// columns that they read to those.
+    pub(crate) fn only_row(
+        &mut self,
+        subquery: Rel,
+        rows: &mut Rel,
+        guard: &[Expr],
+    ) -> Result<Vec<Expr>> {
         let is_single = has_one_row(&subquery) || literal_limit(&subquery.inputs[0]) == Some(1);
-        let (column, subquery) = (subquery.columns()[0], self.rel(subquery)?);
-        if subquery.outer_columns().is_empty() {
-            if subquery.reads_work_table() {
-                return invalid("a recursive reference must not appear within a subquery");
-            }
-            return Ok(Kind::Subquery(SubqueryKind::Scalar, Box::new(subquery)).of([]));
+        let (columns, subquery) = (subquery.columns(), self.rel(subquery)?);
+        let is_correlated = !subquery.outer_columns().is_empty();
+        if !is_correlated && subquery.reads_work_table() {
+            return invalid("a recursive reference must not appear within a subquery");
         }
-        let (right, mut value) = if has_one_row(&subquery) {
-            let (input, mut values) = split(subquery);
-            (input, values.remove(0))
+        if !is_correlated && columns.len() == 1 {
+            return Ok(vec![Kind::Subquery(SubqueryKind::Scalar, Box::new(subquery)).of([])]);
+        }
+        let (right, mut values) = if is_correlated && has_one_row(&subquery) {
+            split(subquery)
         } else if is_single {
-            (subquery, column.into())
+            (subquery, columns.into_iter().map(Expr::from).collect())
         } else {
-            let all = self.columns.hidden("values");
-            let rows = subquery.total(vec![(all, Expr::aggregate("array_agg", column.into()))]);
-            (rows, Kind::Internal(Internal::OnlyRow).of([all.into()]))
+            let lists = Vec::from_iter(columns.into_iter().map(|column| {
+                (self.columns.hidden("values"), Expr::aggregate("array_agg", column.into()))
+            }));
+            let only = lists.iter().map(|it| Kind::Internal(Internal::OnlyRow).of([it.0.into()]));
+            let only = only.collect();
+            (subquery.total(lists), only)
         };
         // A copy of the expression would add the same columns again.
-        let read = &value.columns() & &right.column_set();
+        let read =
+            &ColumnSet::from_iter(values.iter().flat_map(Expr::columns)) & &right.column_set();
         let renamed = BTreeMap::from_iter(read.into_iter().map(|id| (id, self.columns.like(id))));
-        value.rename(&renamed);
+        values.iter_mut().for_each(|value| value.rename(&renamed));
         let mut list = Vec::from_iter(renamed.into_iter().map(|(old, new)| (new, old.into())));
         pass_on(&mut list, rows.columns());
         *rows = Op::Project(list).over([self.join(
@@ -125,7 +137,7 @@ impl Decorrelator<'_> {
             Vec::new(),
             guard,
         )?]);
-        Ok(value)
+        Ok(values)
     }
 
     /// Takes an expression apart if it is `EXISTS`, `IN`, `ANY` or `ALL`, or the negation of one.

@@ -221,7 +221,7 @@ impl SqlExecutor {
         let refused =
             |what: &str| Err(alluvium_query::Error::NotSupported { what: what.to_owned() }.into());
         if caller.session.is_some()
-            && (change.returning().is_some() || matches!(change, Change::With(_)))
+            && (change.result().is_some() || matches!(change, Change::With(_)))
         {
             return refused("RETURNING with a session ID and sequence number");
         }
@@ -270,7 +270,7 @@ impl Transaction {
         }
         let replaces = if let Change::Insert(new) = &change { Some(new.replaces) } else { None };
         let is_plain = matches!(&change, Change::Modify(it) if it.is_plain);
-        let done = Box::pin(self.change(change)).await?;
+        let done = self.change(change).await?;
         self.check_admitted().await?;
         done.rows.iter().try_for_each(accepts)?;
         // A small plain statement is serializable. A large one would never commit on a busy table.

@@ -53,7 +53,8 @@ impl Transaction {
         let mut returned = None;
         if new.replaces || new.returning.is_some() {
             let rows = self.collect_checked(batches).await?;
-            returned = self.returned(new.returning.as_ref(), &target, Spool::clone(&rows)).await?;
+            let before = self.seen();
+            returned = self.returned(new.returning.as_ref(), Spool::clone(&rows), &before).await?;
             if new.replaces {
                 return Ok((Box::pin(self.upsert(&target, rows)).await?, returned));
             }

@@ -217,7 +217,7 @@ impl Transaction {
             let before = self.save();
             let done = async {
                 let change = self.analyze(sql).await?;
-                let done = Box::pin(self.change(change)).await?;
+                let done = self.change(change).await?;
                 self.check_admitted().await.map(|()| done)
             }
             .await;
@@ -235,12 +235,16 @@ impl Transaction {
         Ok(self.executor.tables.query.change(sql, self.at, seen).await?)
     }
 
-    async fn change(&mut self, change: Change) -> Result<Executed, Error> {
+    fn change(&mut self, change: Change) -> BoxFuture<'_, Result<Executed, Error>> {
+        Box::pin(self.apply_change(change))
+    }
+
+    async fn apply_change(&mut self, change: Change) -> Result<Executed, Error> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "the others are DDL")]
         let (statement, (count, rows)) = match change {
             Change::Insert(rows) => ("INSERT", Box::pin(self.insert(&rows)).await?),
             Change::Modify(change) => (change.statement, Box::pin(self.modify(&change)).await?),
-            Change::With(steps) => return Box::pin(self.execute_steps(&steps)).await,
+            Change::With(steps) => return Box::pin(self.execute_steps(steps)).await,
             other => {
                 let (statement, count) = Box::pin(self.define(other)).await?;
                 (statement, (count, None))

@@ -1,17 +1,18 @@
 //! `UPDATE`, `DELETE`, `MERGE` and `ON CONFLICT` (ADR 0062).
 //!
-//! Queries return the old rows and their new values. Equal rows are interchangeable, so an old row
+//! One query returns the old rows and their new values. Equal rows are interchangeable, so an old row
 //! is found again by the hash of its values. Then its key is deleted and the other rows of that key
 //! are written again, or the same is done with its data file.
 
 use std::sync::Arc;
 
 use alluvium_query::{
-    Action, ActionKind, HashJoin, Hashes, Modification, Pairing, Pending, SOURCE_TABLE, Source,
-    Spool, SqlMode, TARGET_TABLE, bound_columns,
+    Action, ActionKind, EXISTING_TABLE, HashJoin, Hashes, Modification, PROPOSED_TABLE, Pairing,
+    Pending, Spool, SqlMode,
 };
 use alluvium_rows::conform;
 use alluvium_types::Schema;
+use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
 use arrow::record_batch::RecordBatch;
 use futures::{StreamExt as _, TryStreamExt, stream};
@@ -21,11 +22,11 @@ use super::arbiters::Conflicts;
 use crate::api::SqlOptions;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
-use crate::sql::intake::placed;
+use crate::sql::intake::{Intake, placed};
 use crate::sql::transaction::Transaction;
 use crate::sql::transaction::rewrite::Matching;
 use crate::tables::write::key_list::KeyList;
-use crate::tables::write::row_check::{Checked, CheckedBatches};
+use crate::tables::write::row_check::{Checked, CheckedBatches, RowCheck};
 use crate::tables::write::spilling::{read_batches, select, sized};
 
 /// A statement in progress.
@@ -54,11 +55,20 @@ struct Matches {
 /// The rows of one action.
 #[derive(Default)]
 struct ActionRows {
-    /// The position of its first old row.
-    first: usize,
+    /// The position and the number of its old rows, for each batch.
+    old: Vec<(usize, usize)>,
     added: Checked<Spool>,
     /// What `RETURNING` reads, unless that is `added`.
     shown: Option<Spool>,
+}
+
+/// What completes and checks the rows of one action.
+struct ActionStep<'a> {
+    action: &'a Action,
+    /// An insert has one.
+    intake: Option<Intake>,
+    check: RowCheck,
+    mode: &'a SqlMode,
 }
 
 fn sets_key(action: &Action, schema: &Schema) -> bool {
@@ -68,9 +78,9 @@ fn sets_key(action: &Action, schema: &Schema) -> bool {
 
 impl Transaction {
     pub(super) async fn modify(&mut self, change: &Modification) -> Result<StatementOutput, Error> {
-        let (target, mut seen) = (&self.writable(&change.name)?, Pending::clone(&self.pending));
+        let (target, mut seen) = (&self.writable(&change.name)?, Pending::clone(&self.seen()));
         let (dataset, is_keyed) = (target.record.dataset, !target.schema.key_columns.is_empty());
-        let proposed = Box::pin(self.bind_source((target, change), &mut seen)).await?;
+        let proposed = Box::pin(self.without_conflicts((target, change), &mut seen)).await?;
         let has_new_keys =
             !proposed.is_empty() || change.actions.iter().any(|it| sets_key(it, &target.schema));
         let is_enforced = target.is_key_enforced(&self.catalog())?;
@@ -85,12 +95,13 @@ impl Transaction {
             with_new_keys: Checked::default(),
         };
         self.usage.searched.extend(is_keyed.then_some(dataset));
-        Box::pin(self.change_rows(&mut run, &Arc::new(seen))).await?;
+        let seen = Arc::new(seen);
+        Box::pin(self.change_rows(&mut run, &seen)).await?;
 
         run.count += proposed.len();
         run.shown.append(Spool::clone(&proposed));
         run.with_new_keys.add(&self.executor.tables, proposed).await?;
-        let returned = self.returned_by(change, target, run.shown).await?;
+        let returned = self.returned(change.returning.as_ref(), run.shown, &seen).await?;
         if is_keyed && !is_enforced {
             let keys = self.executor.tables.key_list(&target.schema, &run.with_new_keys).await?;
             self.depend_on_keys(dataset, &keys).await?;
@@ -99,24 +110,14 @@ impl Transaction {
         Ok((run.count as u64, returned))
     }
 
-    /// Computes the source. Returns those rows of `INSERT .. ON CONFLICT` whose keys are new, and
-    /// binds the others and the rows that they conflict with.
-    async fn bind_source(
+    /// Returns those rows of `INSERT .. ON CONFLICT` whose keys are new, and binds the others and
+    /// the rows that they conflict with.
+    async fn without_conflicts(
         &mut self,
         (target, change): (&Target, &Modification),
         seen: &mut Pending,
     ) -> Result<Checked<Spool>, Error> {
-        let new = match &change.source {
-            None => return Ok(Checked::default()),
-            Some(Source::Query(query)) => {
-                let output = self.subquery(query, SqlOptions::default()).await?;
-                let columns = bound_columns(&output.schema())?;
-                let rows = self.collect(self.as_rows(output, &columns.schema)?).await?;
-                seen.bind(SOURCE_TABLE, columns, self.at, rows);
-                return Ok(Checked::default());
-            }
-            Some(Source::Proposed(new)) => new,
-        };
+        let Some(new) = &change.proposed else { return Ok(Checked::default()) };
         let output = self.subquery(&new.rows, SqlOptions::default()).await?;
         let rows = self.collect_checked(self.completed(output, &new.columns, target)?).await?;
         let Conflicts { existing, is_taken, is_new, has_repeat } = match change.arbiters.is_empty()
@@ -129,8 +130,8 @@ impl Transaction {
         }
         let columns = target.bound_columns(&self.catalog())?;
         let taken = select(Spool::clone(&rows), is_taken).await?;
-        seen.bind(SOURCE_TABLE, columns.clone(), self.at, taken);
-        seen.bind(TARGET_TABLE, columns, self.at, existing);
+        seen.bind(PROPOSED_TABLE, columns.clone(), self.at, taken);
+        seen.bind(EXISTING_TABLE, columns, self.at, existing);
         rows.select(is_new).await
     }
 
@@ -163,52 +164,70 @@ impl Transaction {
         Ok(())
     }
 
-    /// Runs the queries of the actions. With `may_stop`, only until the keys need a rewrite.
+    /// Runs the query of the actions. With `may_stop`, only until the keys need a rewrite.
     async fn evaluate(
         &mut self,
         run: &Run<'_>,
         seen: &Arc<Pending>,
         may_stop: bool,
     ) -> Result<Matches, Error> {
-        let (&Run { target, change, .. }, mode, mut matches) =
-            (run, self.mode()?, Matches::default());
-        let schema = &target.schema;
-        for action @ Action { kind, query, columns, .. } in &change.actions {
-            let mut output = self.sql_over(query, SqlOptions::default(), seen).await?;
-            let intake = (*kind == ActionKind::Insert)
-                .then(|| self.intake_of(target, columns))
-                .transpose()?;
-            let check = self.row_check(target)?.keeping_keys(!sets_key(action, schema));
-            let mut rows = ActionRows { first: matches.old.len(), ..ActionRows::default() };
-            while let Some(batch) = output.try_next().await? {
-                let (batch, captured) = Captured::split(batch, (target, change));
-                let kept = if let Some(intake) = &intake {
-                    check.stream(intake.complete(&self.executor.tables, batch.clone()))
-                } else {
-                    let old = table_rows(&batch, schema, &[], &mode)?;
-                    matches.old.extend(Matching::Rows.hashes(schema, &old)?);
-                    if !schema.key_columns.is_empty() {
-                        self.executor.tables.add_keys(&mut matches.keys, schema, &old).await?;
-                    }
-                    let shown = change.returning.is_some().then(|| Ok(Checked::stored(old)));
-                    match *kind == ActionKind::Update {
-                        true => check.batches(assigned_rows(&batch, schema, columns, &mode)?, 0),
-                        false => stream::iter(shown).boxed(),
-                    }
-                };
-                self.keep(&mut rows, kept, (&captured, &mode)).await?;
-                self.executor.tables.spill(&mut matches.old).await?;
-                self.advance(batch.num_rows(), rows.added.is_spilled()).await?;
-                if run.key_budget < matches.keys.set_bytes {
-                    self.hold(target.record.dataset, true).await?;
-                    if may_stop {
-                        return Ok(matches);
-                    }
+        let (&Run { target, change, .. }, mut matches) = (run, Matches::default());
+        let Some(query) = &change.query else { return Ok(matches) };
+        let mut output = self.sql_over(query, SqlOptions::default(), seen).await?;
+        let (mut steps, mode) = (Vec::new(), self.mode()?);
+        for action in &change.actions {
+            let is_insert = action.kind == ActionKind::Insert;
+            let intake = is_insert.then(|| self.intake_of(target, &action.columns)).transpose()?;
+            let check = self.row_check(target)?.keeping_keys(!sets_key(action, &target.schema));
+            steps.push(ActionStep { action, intake, check, mode: &mode });
+            matches.rows.push(ActionRows::default());
+        }
+        while let Some(batch) = output.try_next().await? {
+            let parts = change.split(&batch, target.schema.fields.len());
+            for (nth, part) in parts.map_err(alluvium_rows::Error::from)?.into_iter().enumerate() {
+                if 0 < part.num_rows() {
+                    Box::pin(self.take(run, (&mut matches, nth), &steps[nth], part)).await?;
                 }
             }
-            matches.rows.push(rows);
+            self.executor.tables.spill(&mut matches.old).await?;
+            self.advance(batch.num_rows(), matches.rows.iter().any(|it| it.added.is_spilled()))
+                .await?;
+            if run.key_budget < matches.keys.set_bytes {
+                self.hold(target.record.dataset, true).await?;
+                if may_stop {
+                    break;
+                }
+            }
         }
         Ok(matches)
+    }
+
+    /// Adds a batch to the rows of the action at a position.
+    async fn take(
+        &self,
+        &Run { target, change, .. }: &Run<'_>,
+        (matches, nth): (&mut Matches, usize),
+        ActionStep { action, intake, check, mode }: &ActionStep<'_>,
+        batch: RecordBatch,
+    ) -> Result<(), Error> {
+        let (schema, tables) = (&target.schema, &self.executor.tables);
+        let (batch, captured) = Captured::split(batch, (target, change));
+        let kept = if let Some(intake) = intake {
+            check.stream(intake.complete(tables, batch))
+        } else {
+            let old = table_rows(&batch, schema, &[], mode)?;
+            matches.rows[nth].old.push((matches.old.len(), old.num_rows()));
+            matches.old.extend(Matching::Rows.hashes(schema, &old)?);
+            if !schema.key_columns.is_empty() {
+                tables.add_keys(&mut matches.keys, schema, &old).await?;
+            }
+            let shown = change.returning.is_some().then(|| Ok(Checked::stored(old)));
+            match action.kind == ActionKind::Update {
+                true => check.batches(assigned_rows(&batch, schema, &action.columns, mode)?, 0),
+                false => stream::iter(shown).boxed(),
+            }
+        };
+        self.keep(&mut matches.rows[nth], kept, (&captured, mode)).await
     }
 
     /// Keeps the rows that an action adds or returns for one batch.
@@ -273,15 +292,17 @@ impl Transaction {
         }
         self.depend_on_keys(target.record.dataset, keys).await?;
         run.count += found.count_set_bits();
-        for (action, ActionRows { first, mut added, mut shown }) in change.actions.iter().zip(rows)
-        {
-            let count = added.len();
+        for (action, ActionRows { old, mut added, mut shown }) in change.actions.iter().zip(rows) {
             if action.kind == ActionKind::Insert {
-                run.count += count;
-            } else {
-                added = added.select(found.slice(first, count)).await?;
+                run.count += added.len();
+            } else if !added.is_empty() {
+                let mut own = BooleanBufferBuilder::new(added.len());
+                old.into_iter()
+                    .for_each(|(first, len)| own.append_buffer(&found.slice(first, len)));
+                let own = own.finish();
+                added = added.select(own.clone()).await?;
                 if let Some(all) = shown {
-                    shown = Some(select(all, found.slice(first, count)).await?);
+                    shown = Some(select(all, own).await?);
                 }
             }
             if change.returning.is_some() {
@@ -297,7 +318,7 @@ impl Transaction {
     }
 }
 
-/// The further columns of [`Modification::returned`] for one batch.
+/// The columns that `RETURNING` reads of other tables, for one batch.
 struct Captured<'a> {
     schema: Option<&'a Schema>,
     values: Vec<arrow::array::ArrayRef>,
@@ -309,7 +330,8 @@ impl<'a> Captured<'a> {
         mut result: RecordBatch,
         (target, change): (&Target, &'a Modification),
     ) -> (RecordBatch, Self) {
-        let schema = change.returned.as_ref().map(|it| &it.schema);
+        let schema = change.returning.as_ref().map(|it| &it.table.columns.schema);
+        let schema = schema.filter(|it| target.schema.fields.len() < it.fields.len());
         let count = schema.map_or(0, |it| it.fields.len() - target.schema.fields.len());
         let first = result.num_columns() - count;
         let values = (0..count).map(|_| result.remove_column(first)).collect();

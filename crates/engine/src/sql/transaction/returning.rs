@@ -3,11 +3,9 @@
 //! The result is computed in full before anything is written, and returned after the commit.
 
 use crate::sql::stream::QueryStream;
-use alluvium_query::{Modification, RETURNED_TABLE};
-use alluvium_query::{Spool, Statement};
 use std::sync::Arc;
 
-use alluvium_query::Pending;
+use alluvium_query::{Pending, Returning, Spool};
 use alluvium_rows::slice_bytes;
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
@@ -16,7 +14,6 @@ use futures::StreamExt as _;
 use super::{Transaction, check_bytes};
 use crate::api::SqlOptions;
 use crate::error::Error;
-use crate::log::targets::Target;
 
 /// Memory with which a plan has one part, and so leaves rows in their order.
 pub(super) const ONE_PART_BYTES: usize = 64 * 1024 * 1024;
@@ -31,42 +28,21 @@ pub struct Returned {
 }
 
 impl Transaction {
-    /// Answers what is asked of rows that are about to be written.
+    /// Runs a `RETURNING` clause over the changed rows. Its subqueries see `before`.
     pub(super) async fn returned(
-        &self,
-        query: Option<&Statement>,
-        target: &Target,
+        &mut self,
+        clause: Option<&Returning>,
         rows: Spool,
+        before: &Pending,
     ) -> Result<Option<Returned>, Error> {
-        let Some(query) = query else { return Ok(None) };
-        let shown = self.pending.showing(target.record.dataset, rows);
-        Box::pin(self.run_returning(query, &Arc::new(shown))).await.map(Some)
-    }
-
-    /// As [`Self::returned`], for rows that may have the further columns of a modification.
-    pub(super) async fn returned_by(
-        &self,
-        change: &Modification,
-        target: &Target,
-        rows: Spool,
-    ) -> Result<Option<Returned>, Error> {
-        let (Some(query), Some(columns)) = (&change.returning, &change.returned) else {
-            return self.returned(change.returning.as_ref(), target, rows).await;
-        };
-        let mut seen = Pending::clone(&self.pending);
-        seen.bind(RETURNED_TABLE, columns.clone(), self.at, rows);
-        Box::pin(self.run_returning(query, &Arc::new(seen))).await.map(Some)
-    }
-
-    async fn run_returning(
-        &self,
-        query: &Statement,
-        pending: &Arc<Pending>,
-    ) -> Result<Returned, Error> {
-        let memory_bytes = Some(ONE_PART_BYTES);
+        let Some(Returning { query, table, has_subquery, .. }) = clause else { return Ok(None) };
+        let mut seen = before.clone();
+        seen.bind(&table.name, table.columns.clone(), self.at, rows);
+        let memory_bytes = (!has_subquery).then_some(ONE_PART_BYTES);
         let row_limit = self.executor.cx.row_limit(None);
-        let options = SqlOptions { local: true, memory_bytes, row_limit, ..SqlOptions::default() };
-        Returned::of(self.executor.sql_at(query, self.at, options, pending).await?).await
+        let options = SqlOptions { memory_bytes, row_limit, ..SqlOptions::default() };
+        let output = Box::pin(self.sql_over(query, options, &Arc::new(seen))).await?;
+        Returned::of(output).await.map(Some)
     }
 }
 

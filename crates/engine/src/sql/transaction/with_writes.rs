@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_query::{Pending, Spool, Statement, Steps, bound_columns};
+use alluvium_query::{IntermediateTable, Pending, Spool, Statement, Step, Work};
 
 use super::modify::table_rows;
 use super::returning::Returned;
@@ -14,7 +14,7 @@ use crate::sql::execute::Executed;
 use crate::sql::transaction::autocommit::changed_table;
 
 impl Transaction {
-    pub(super) async fn execute_steps(&mut self, steps: &Steps) -> Result<Executed, Error> {
+    pub(super) async fn execute_steps(&mut self, steps: Vec<Step>) -> Result<Executed, Error> {
         // A statement stages the rows of only one table.
         let alone = self.alone.take();
         let done = self.run_steps(steps).await;
@@ -23,39 +23,36 @@ impl Transaction {
     }
 
     /// Each step starts from the tables as they were, so no two may change the same one.
-    async fn run_steps(&mut self, Steps { first, last, .. }: &Steps) -> Result<Executed, Error> {
-        let (mut before, mut changed) = (Arc::clone(&self.pending), BTreeSet::new());
+    async fn run_steps(&mut self, steps: Vec<Step>) -> Result<Executed, Error> {
+        let (mut before, mut changed) = (self.seen(), BTreeSet::new());
         let (mut after, mode, mut done) = (Pending::clone(&before), self.mode()?, None);
-        for (name, step) in
-            first.iter().map(|(name, step)| (Some(name), step)).chain([(None, last)])
-        {
+        for Step { work, table: kept, .. } in steps {
             self.pending = Arc::clone(&before);
-            let result = if step.is_change() {
-                let seen = (&before, &self.executor.proposer.who.rights);
-                let change = self.executor.tables.query.change(step, self.at, seen).await?;
-                let table = changed_table(&change).unwrap_or_default().to_owned();
-                let dataset = self.writable(&table)?.record.dataset;
-                if !changed.insert(dataset) {
-                    let what = format!(
-                        "changing table {table:?} twice in one statement; use MERGE, ON CONFLICT or a transaction"
-                    );
-                    return Err(alluvium_query::Error::NotSupported { what }.into());
+            let result = match work {
+                Work::Query(query) => self.select(&query, kept.is_none()).await?,
+                Work::Write(change) => {
+                    let table = changed_table(&change).unwrap_or_default();
+                    let dataset = self.writable(table)?.record.dataset;
+                    if !changed.insert(dataset) {
+                        let what = format!(
+                            "changing table {table:?} twice in one statement; use MERGE, ON CONFLICT or a transaction"
+                        );
+                        return Err(alluvium_query::Error::NotSupported { what }.into());
+                    }
+                    let result = self.change(*change).await?;
+                    self.check_admitted().await?;
+                    after.adopt(dataset, &self.pending);
+                    result
                 }
-                let result = self.execute_atomically(step).await?;
-                after.adopt(dataset, &self.pending);
-                result
-            } else {
-                self.select(step, name.is_none()).await?
             };
-            if let (Some(name), Some(rows)) = (name, &result.rows) {
-                let columns = bound_columns(&rows.schema)?;
+            if let (Some(IntermediateTable { name, columns }), Some(rows)) = (kept, &result.rows) {
                 let mut rows = rows
                     .batches
                     .iter()
                     .map(|it| table_rows(it, &columns.schema, &[], &mode))
                     .collect::<Result<Spool, _>>()?;
                 self.executor.tables.spill(&mut rows).await?;
-                Arc::make_mut(&mut before).bind(name, columns, self.at, rows);
+                Arc::make_mut(&mut before).bind(&name, columns, self.at, rows);
             }
             done = Some(result);
         }

@@ -15,13 +15,14 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Operator};
 
 use alluvium_functions::{Type, resolve};
+use alluvium_sql::ASSIGN;
 use alluvium_types::TextFormat;
 
 use super::Described;
 use crate::functions::json::array_cast_name;
 use crate::functions::scalar::Unresolved;
 use crate::plan::formats::of_expr;
-use crate::semantics::{ASSIGN, is_comparison};
+use crate::semantics::is_comparison;
 use crate::vector;
 
 /// The operators whose parameters are text in a release, as those of DataFusion's functions are.

@@ -1,24 +1,21 @@
 //! The parameter types and result columns of a prepared statement. No row is read.
 
-use super::Change;
-use super::create_table::bound_columns;
 use crate::parse::sql_statement_mut;
 use crate::parse::statement::Statement;
 use crate::parse::walk::WalkMut as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{DataType, SchemaRef};
+use datafusion::arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::logical_expr::LogicalPlan;
 
 use super::ParsedChange;
 use crate::error::Error;
-use crate::exec::error_mapping::from_datafusion;
-use crate::lower::{self, result::with_output_names};
+use crate::lower;
 use crate::parse::parameters::Literal;
-use crate::plan::Planner;
+use crate::plan::formats::result_columns;
+use crate::plan::{Input, Planner};
 use crate::scope::QueryScope;
-use crate::semantics::typed_plan;
 
 pub(crate) mod inference;
 mod queries;
@@ -116,43 +113,27 @@ impl Planner {
         inference: &mut Inference,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Option<Planned>, Error> {
-        if !sql.is_change() {
-            return self
-                .plan(sql, scope, memory_bytes)
-                .await
-                .inspect(|it| inference.add(&it.plan))
-                .map(Some);
+        let explained = Box::pin(self.explained_write(sql, scope, memory_bytes)).await?;
+        if let Some(query) = explained.as_ref().or((!sql.is_change()).then_some(sql)) {
+            let planned = self.plan(query, scope, memory_bytes).await?;
+            inference.add(&planned.plan);
+            return Ok(Some(planned));
         }
         let change = self.change(ParsedChange::new(sql)?, scope, memory_bytes).await?;
-        if let Change::With(steps) = change {
-            let mut scope = Arc::clone(scope);
-            for (table, step) in &steps.first {
-                if let Some(result) =
-                    Box::pin(self.plans((step, has_parameters), inference, (&scope, memory_bytes)))
-                        .await?
-                {
-                    scope = scope.with_table(table, bound_columns(&result.columns)?);
+        let mut result = None;
+        for (query, types) in queries::of(&change, scope)? {
+            let is_result = change.result() == Some(query);
+            if has_parameters || is_result {
+                let planned = self.plan(query, scope, memory_bytes).await?;
+                let width = planned.columns.fields().len();
+                for (nth, to) in types.iter().filter(|it| it.0 < width) {
+                    inference.add_assigned(&planned.plan, *nth, to);
                 }
-            }
-            return Box::pin(self.plans(
-                (&steps.last, has_parameters),
-                inference,
-                (&scope, memory_bytes),
-            ))
-            .await;
-        }
-        let answer = self.plan_returning(&change, scope, memory_bytes).await?;
-        if has_parameters {
-            for (query, types) in queries::of(change, scope)? {
-                let plan = self.plan(&query, scope, memory_bytes).await?.plan;
-                let columns = (0..plan.schema().fields().len()).rev();
-                columns
-                    .zip(types.iter().rev())
-                    .for_each(|(nth, to)| inference.add_assigned(&plan, nth, to));
-                inference.add(&plan);
+                inference.add(&planned.plan);
+                result = is_result.then_some(planned);
             }
         }
-        Ok(answer.inspect(|it| inference.add(&it.plan)))
+        Ok(result)
     }
 
     /// Plans a statement that returns rows.
@@ -162,16 +143,16 @@ impl Planner {
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<Planned, Error> {
-        let (statement, typing, names) = self.resolve(sql, scope)?;
-        Box::pin(self.bind_views(&names, scope, memory_bytes)).await?;
-        let state = self.state(scope, memory_bytes)?;
-        let plan = lower::statement(&statement, &state);
-        let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
-        // A parameter without a type can make typing fail where its value will not.
-        let typed = typed_plan(plan.clone(), &typing);
-        let columns = with_output_names(typed.as_ref().unwrap_or(&plan).schema().inner());
+        let input = self.input(sql, scope)?;
+        let (scope, hidden) = match &input {
+            Input::Bound(query) => (query.with_empty_tables(scope), query.lock_columns()),
+            Input::Tree(_) => (Arc::clone(scope), 0),
+        };
+        let (plan, typing, _) = Box::pin(self.lowered(input, &scope, memory_bytes)).await?;
+        let all = result_columns(&plan, &typing);
+        let shown = all.fields()[..all.fields().len() - hidden].to_vec();
         Ok(Planned {
-            columns: crate::plan::formats::with_formats(&columns, &plan, scope.mode.dialect),
+            columns: Schema::new_with_metadata(shown, all.metadata().clone()).into(),
             plan,
         })
     }

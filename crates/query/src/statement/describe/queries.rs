@@ -1,79 +1,73 @@
-//! The queries of a change, in a form that can be planned without running any of them.
+//! The queries of a change, with the types of the columns that get their values.
 
-use crate::parse::MAIN;
-use crate::parse::build::{self, Rows};
-use crate::parse::statement::Statement;
-use crate::statement::capture::CAPTURED;
 use datafusion::arrow::datatypes::DataType;
-use datafusion::sql::sqlparser::ast::Query;
 
-use alluvium_types::{Field, TextFormat};
+use alluvium_types::TextFormat;
 
 use super::Described;
 use crate::error::Error;
+use crate::parse::statement::Statement;
 use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+use crate::statement::Change;
 use crate::statement::ddl::DdlAction;
-use crate::statement::modify::{SOURCE_TABLE, Source, TARGET_TABLE};
-use crate::statement::{Change, NewRows};
+use crate::statement::writes::{NewRows, Work};
 
-fn is_uuid(column: &Field) -> bool {
-    column.data_type == alluvium_types::DataType::Formatted(TextFormat::Uuid)
+/// A query, and for some of its columns the position and the type that each is assigned to.
+type Assigning<'c> = (&'c Statement, Vec<(usize, DataType)>);
+
+fn type_of(table: &DatasetAt, column: &str) -> Option<DataType> {
+    let uuid = alluvium_types::DataType::Formatted(TextFormat::Uuid);
+    match table.schema.field(column)?.data_type == uuid {
+        true => Some(Described::UUID),
+        false => Some(table.arrow.field_with_name(column).ok()?.data_type().clone()),
+    }
 }
 
-/// Returns each query with the types of the columns to which its last values are assigned.
+fn types_from(
+    first: usize,
+    table: Option<&DatasetAt>,
+    columns: &[String],
+) -> Vec<(usize, DataType)> {
+    (first..).zip(columns).filter_map(|(nth, it)| Some((nth, type_of(table?, it)?))).collect()
+}
+
+/// Returns the queries in the order in which they run.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other statements take no parameters")]
-pub(super) fn of(
-    change: Change,
-    scope: &QueryScope,
-) -> Result<Vec<(Statement, Vec<DataType>)>, Error> {
-    let types = |table: &str, columns: &[String]| {
-        let table = scope.pending.find(&scope.sources.view, table, scope.at)?;
-        let type_of = |name: &String| match table.as_ref()? {
-            table if is_uuid(table.schema.field(name)?) => Some(Described::UUID),
-            table => Some(table.arrow.field_with_name(name).ok()?.data_type().clone()),
-        };
-        Ok::<_, Error>(columns.iter().filter_map(type_of).collect())
+pub(super) fn of<'c>(change: &'c Change, scope: &QueryScope) -> Result<Vec<Assigning<'c>>, Error> {
+    let find = |table: &str| scope.pending.find(&scope.sources.view, table, scope.at);
+    let of_rows = |new: &'c NewRows| {
+        Ok::<_, Error>((&new.rows, types_from(0, find(&new.name)?.as_ref(), &new.columns)))
     };
-    let of_rows = |new: NewRows| Ok::<_, Error>((new.rows, types(&new.name, &new.columns)?));
     let mut queries = Vec::new();
     match change {
         Change::Insert(new) => queries.push(of_rows(new)?),
-        Change::Define(ddl) => {
-            for action in ddl.actions {
-                let DdlAction::CreateTable(table) = action else { continue };
-                queries.extend(table.rows.map(|rows| (rows, Vec::new())));
-            }
-        }
         Change::Modify(change) => {
-            let table =
-                Rows::of(build::table(vec![build::name(MAIN), build::name(&change.name)], None))
-                    .all();
-            let source = match change.source {
-                Some(Source::Query(query)) => query.query()?,
-                Some(Source::Proposed(new)) => {
-                    queries.push(of_rows(new)?);
-                    table.clone()
+            queries.extend(change.proposed.as_ref().map(of_rows).transpose()?);
+            let table = find(&change.name)?;
+            let width = table.as_ref().map_or(0, |it| it.schema.fields.len());
+            let actions = change.actions.iter().zip(change.value_columns(width));
+            let types =
+                actions.flat_map(|(it, at)| types_from(at.start, table.as_ref(), &it.columns));
+            queries.extend(change.query.as_ref().map(|query| (query, types.collect())));
+        }
+        Change::With(steps) => {
+            for step in steps {
+                match &step.work {
+                    Work::Query(query) => queries.push((query, Vec::new())),
+                    Work::Write(change) => queries.extend(of(change, scope)?),
                 }
-                None => table.clone(),
-            };
-            let with = build::with([(SOURCE_TABLE, source), (TARGET_TABLE, table)]);
-            let captured = change
-                .returned
-                .iter()
-                .flat_map(|it| &it.schema.fields)
-                .filter(|it| it.name.starts_with(CAPTURED));
-            for action in change.actions {
-                let query = Query {
-                    with: Some(with.clone()),
-                    ..Rows::of(build::subquery(action.query.query()?, "action")).all()
-                };
-                let types = types(&change.name, &action.columns)?
-                    .into_iter()
-                    .chain(captured.clone().map(|_| DataType::Null));
-                queries.push((scope.derive(query), types.collect()));
+            }
+            return Ok(queries);
+        }
+        Change::Define(ddl) => {
+            for action in &ddl.actions {
+                let DdlAction::CreateTable(table) = action else { continue };
+                queries.extend(table.rows.as_ref().map(|rows| (rows, Vec::new())));
             }
         }
         _ => {}
     }
+    queries.extend(change.result().map(|query| (query, Vec::new())));
     Ok(queries)
 }

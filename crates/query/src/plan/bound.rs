@@ -1,0 +1,87 @@
+//! A plan of a bound write. It holds no snapshot, so the engine can run it over several (ADR 0093).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use datafusion::error::Result as PlanResult;
+use datafusion::execution::context::SessionState;
+use datafusion::logical_expr::{ExplainOption, LogicalPlan, LogicalPlanBuilder};
+
+use alluvium_sql::statement::Plan;
+use alluvium_sql::{Columns, Op};
+
+use crate::lower::{self, Origin};
+use crate::parse::statement::{Derived, Statement};
+use crate::schemas;
+use crate::scope::QueryScope;
+use crate::semantics::Typing;
+use crate::snapshot::DatasetAt;
+use crate::snapshot::uncommitted::IntermediateTable;
+
+/// What the plans of one statement have in common.
+pub(crate) struct Binding {
+    pub(crate) columns: Columns,
+    /// By the number of each use of a table.
+    pub(crate) origins: Vec<Origin>,
+    pub(crate) intermediates: BTreeMap<usize, IntermediateTable>,
+    pub(crate) typing: Arc<Typing>,
+}
+
+pub(crate) struct BoundQuery {
+    pub(crate) plan: Plan,
+    pub(crate) binding: Arc<Binding>,
+    /// The tables whose keys are its last columns, if it locks only the rows that it returns.
+    pub(crate) locked: Option<Vec<DatasetAt>>,
+    /// With this, its result is a description of its plan.
+    pub(crate) explain: Option<ExplainOption>,
+}
+
+impl BoundQuery {
+    /// Returns the numbers of the tables that it reads.
+    fn tables(&self) -> Vec<usize> {
+        let mut tables = Vec::new();
+        self.plan.rel.each(&mut |rel| {
+            if let Op::Scan { table, .. } = rel.op {
+                tables.push(table);
+            }
+        });
+        tables
+    }
+
+    /// Returns the schema and the name of each table or view of a user that it reads.
+    pub(crate) fn names(&self) -> Vec<(&str, &str)> {
+        let origins = self.tables().into_iter().map(|table| &self.binding.origins[table]);
+        origins.filter_map(Origin::name).filter(|it| !schemas::is_built_in(it.0)).collect()
+    }
+
+    /// Returns a scope in which it can be planned before its intermediate tables have rows.
+    pub(crate) fn with_empty_tables(&self, scope: &Arc<QueryScope>) -> Arc<QueryScope> {
+        let tables = self.tables().into_iter().filter_map(|it| self.binding.intermediates.get(&it));
+        tables.fold(Arc::clone(scope), |scope, table| scope.with_table(table))
+    }
+
+    /// Returns the number of its last columns that are no part of its result.
+    pub(crate) fn lock_columns(&self) -> usize {
+        let tables = self.locked.iter().flatten().filter(|_| self.explain.is_none());
+        tables.map(|it| it.schema.key_columns.len()).sum()
+    }
+
+    pub(crate) fn lower(&self, state: &SessionState) -> PlanResult<LogicalPlan> {
+        let Binding { columns, origins, .. } = &*self.binding;
+        let plan = lower::bound(&self.plan.rel, columns, (origins, &self.tables()), state)?;
+        match self.explain.clone() {
+            Some(option) => LogicalPlanBuilder::from(plan).explain_option_format(option)?.build(),
+            None => Ok(plan),
+        }
+    }
+
+    /// Makes it a part of a write. `is_first` says that another node can bind the write to get it.
+    pub(crate) fn part_of(self, write: &Statement, is_first: bool) -> Statement {
+        let keeps_rows = self.plan.rel.any(&mut |rel| {
+            !matches!(rel.op, Op::Scan { .. } | Op::Filter(_) | Op::Project(_) | Op::Limit { .. })
+        });
+        let is_streaming = !keeps_rows && self.tables().len() == 1 && self.explain.is_none();
+        let kind = if is_streaming { Derived::StreamingQuery } else { Derived::Query };
+        write.part(Arc::new(self), kind, is_first)
+    }
+}
