@@ -1,6 +1,7 @@
 """Compares the PostgreSQL dialect with PostgreSQL: names, types and values.
 
-Each line of dialect.sql and writes.sql runs on both, and must succeed or fail on both.
+Each line of dialect.sql, writes.sql and types.sql runs on both, and must succeed or fail on both.
+Each of prepared.sql is only described, with its parameters and the sizes of its columns.
 """
 
 import argparse
@@ -10,6 +11,7 @@ from decimal import Decimal
 from pathlib import Path
 
 import psycopg
+from psycopg.types.json import Json, Jsonb
 from servers import Alluvium, Postgres
 
 NUMERIC = 1700
@@ -32,6 +34,13 @@ WITH_PARAMETERS = [
     ("INSERT INTO times VALUES (%s, %s, %s, %s)", [20, WALL, INSTANT, INSTANT]),
     ("INSERT INTO times (id, at) VALUES (%s, %s)", [21, "2024-02-03 04:05:00"]),
     ("SELECT * FROM times WHERE at = %s AND at = %s", ["2024-02-03 04:05:00", WALL]),
+    ("SELECT %s || %s, jsonb_build_object('a', %s)", [Jsonb({"a": 1}), Jsonb([2]), Json([3])]),
+    ("INSERT INTO kinds (id, doc, note) VALUES (9, %s, %s)", [Jsonb({"b": 1, "a": 2})] * 2),
+    ("SELECT doc, note FROM kinds WHERE doc = %s", [Jsonb({"a": 2, "b": 1})]),
+    ("SELECT id FROM kinds WHERE day + interval '12 hours' < %s", ["2025-03-08 13:00"]),
+    ("SELECT (sum(big) * %s)::int FROM kinds", ["0.19"]),
+    ("SELECT left(note, %s), array_append(ids, %s) FROM kinds WHERE %s = ANY(ids)", list("232")),
+    ("SELECT at + %s, at > to_timestamp(%s) FROM kinds", ["1 day", "1700000000"]),
 ]
 
 
@@ -53,25 +62,44 @@ def outcome(connection, sql, values):
     return (cursor.statusmessage, columns, sorted(rows)), ""
 
 
+def description(connection, sql):
+    result = connection.pgconn.prepare(b"", sql.encode())
+    if result.status != psycopg.pq.ExecStatus.COMMAND_OK:
+        return result.error_message.decode()
+    result = connection.pgconn.describe_prepared(b"")
+    parameters = [result.param_type(nth) for nth in range(result.nparams)]
+    return parameters, [(result.ftype(nth), result.fmod(nth)) for nth in range(result.nfields)]
+
+
+def statements(name):
+    lines = Path(__file__).with_name(name).read_text().splitlines()
+    return [line for line in lines if not line.startswith("--")]
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", type=Path, required=True, help="the alluvium binary")
     parser.add_argument("zones", nargs="+", help="each as the operand of SET TIME ZONE")
     options = parser.parse_args()
-    files = [Path(__file__).with_name(name) for name in ("dialect.sql", "writes.sql")]
-    lines = [line for file in files for line in file.read_text().splitlines()]
-    script = [(line, None) for line in lines if not line.startswith("--")]
+    files = ("dialect.sql", "writes.sql", "types.sql")
+    script = [(line, None) for name in files for line in statements(name)]
     failures = 0
     with Postgres() as postgres, Alluvium(options.binary) as alluvium:
         alluvium.execute("ALTER SYSTEM SET dialect = 'postgresql'")
         for zone in options.zones:
             start = [(f"SET TIME ZONE {zone}", None)]
-            end = [("DROP TABLE docs, codes, prices, times, stock, moved CASCADE", None)]
-            for sql, values in start + script + start + WITH_PARAMETERS + end:
+            for sql, values in start + script + start + WITH_PARAMETERS:
                 theirs, ours = (outcome(it.connection, sql, values) for it in (postgres, alluvium))
                 if theirs[0] != ours[0]:
                     failures += 1
                     print(f"{zone}: {sql[:200]}\n  expected {theirs}\n  got      {ours}")
+            for sql in statements("prepared.sql"):
+                theirs, ours = (description(it.connection, sql) for it in (postgres, alluvium))
+                if theirs != ours:
+                    failures += 1
+                    print(f"{sql}\n  expected {theirs}\n  got      {ours}")
+            for server in (postgres, alluvium):
+                server.execute("DROP TABLE docs, codes, prices, times, stock, moved, kinds CASCADE")
     return 1 if failures else 0
 
 

@@ -42,6 +42,12 @@ pub fn names() -> impl Iterator<Item = (&'static str, Kind)> {
     })
 }
 
+/// Returns whether the library has a function of a name.
+#[must_use]
+pub fn is_declared(name: &str) -> bool {
+    TABLE.contains_key(name)
+}
+
 /// Returns the name and the default of each parameter, if a function takes named arguments.
 #[must_use]
 pub fn parameters(name: &str) -> Option<Vec<(&'static str, Option<&'static str>)>> {

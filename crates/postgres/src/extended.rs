@@ -4,7 +4,7 @@
 //! discarded until the client's next `Sync`.
 
 use alluvium_engine::Statement;
-use alluvium_engine::{Control, Literal, Modes, is_transactional, statements};
+use alluvium_engine::{Control, Dialect, Literal, Modes, is_transactional, statements};
 use arrow::datatypes::SchemaRef;
 use pgwire::api::Type;
 use pgwire::api::portal::{Format, Portal as Bound};
@@ -45,6 +45,8 @@ pub(crate) struct Prepared {
     /// The kind of statement, or `None` for an empty query string.
     what: Option<Control>,
     parameters: Vec<Type>,
+    /// The dialect in which it was described.
+    dialect: Dialect,
     /// The parameters that were declared with an unknown OID. Their types are inferred instead.
     unknown_types: Vec<(usize, u32)>,
     columns: Option<SchemaRef>,
@@ -141,12 +143,13 @@ impl Session {
         what: &Control,
         declared: &[Option<Type>],
     ) -> Result<Prepared, Stop> {
-        let statement = Statement::from(text);
+        let (statement, dialect) = (Statement::from(text), self.mode()?.dialect);
         let prepared = |parameters, columns| Prepared {
             unknown_types: Vec::new(),
             statement: statement.clone(),
             what: Some(what.clone()),
             parameters,
+            dialect,
             columns,
             ..Prepared::default()
         };
@@ -163,8 +166,9 @@ impl Session {
             }
             _ => return Ok(prepared(Vec::new(), None)),
         };
-        let told =
-            |(index, declared): (usize, &Option<Type>)| typed_parameter(index, declared.as_ref()?);
+        let told = |(index, declared): (usize, &Option<Type>)| {
+            typed_parameter(index, declared.as_ref()?, dialect)
+        };
         let count = count()?;
         let mut casts: Vec<Option<Literal>> = declared.iter().enumerate().map(told).collect();
         casts.resize(count.max(casts.len()), None);
@@ -206,7 +210,12 @@ impl Session {
             return Err(Failure::new(state::NOT_SUPPORTED, message).into());
         }
         let value_bytes = bound.parameters.iter().flatten().map(bytes::Bytes::len).sum();
-        let statement = parameters::bound(&prepared.for_portal(), &portal, &prepared.parameters)?;
+        let statement = parameters::bound(
+            &prepared.for_portal(),
+            &portal,
+            &prepared.parameters,
+            prepared.dialect,
+        )?;
         let (format, progress) = (portal.result_column_format.clone(), Progress::Bound);
         let name = bound.portal_name.clone().unwrap_or_default();
         if self.cursors.get(&name).is_some() {

@@ -4,7 +4,7 @@
 
 use alluvium_engine::Statement;
 
-use alluvium_engine::{ArrayLiteral, Literal, TextFormat, canonical_text, plain_decimal};
+use alluvium_engine::{ArrayLiteral, Dialect, Literal, TextFormat, canonical_text, plain_decimal};
 use bytes::Buf as _;
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
 use pgwire::api::Type;
@@ -48,12 +48,18 @@ fn sql_type(data_type: &Type) -> Option<&'static str> {
     })
 }
 
+/// Returns the name of a JSON type. In the default dialect, such a parameter is text.
+fn json_type(data_type: &Type, dialect: Dialect) -> Option<&str> {
+    (dialect == Dialect::Postgresql && [Type::JSON, Type::JSONB].contains(data_type))
+        .then(|| data_type.name())
+}
+
 /// Returns the parameter at `index` with a cast to its type, if the type has a SQL name.
-pub(crate) fn typed_parameter(index: usize, data_type: &Type) -> Option<Literal> {
+pub(crate) fn typed_parameter(index: usize, data_type: &Type, dialect: Dialect) -> Option<Literal> {
     let sql_type = if let Kind::Array(element) = data_type.kind() {
         format!("{}[]", sql_type(element).unwrap_or("VARCHAR"))
     } else {
-        sql_type(data_type)?.to_owned()
+        sql_type(data_type).or(json_type(data_type, dialect))?.to_owned()
     };
     Some(Literal::Parameter { number: index + 1, sql_type })
 }
@@ -63,17 +69,20 @@ pub(crate) fn bound(
     statement: &Statement,
     portal: &Portal<()>,
     types: &[Type],
+    dialect: Dialect,
 ) -> Result<Statement, Failure> {
     // A NULL keeps a type that changes the arithmetic around it, as in `coalesce($1, 1) / 2`, or
     // the meaning of `<=>`.
     let typed = |(value, data_type): (Literal, &Type)| {
         let keeps_type = [Type::FLOAT4, Type::FLOAT8, Type::NUMERIC].contains(data_type)
             || *data_type == *VECTOR;
-        Some(
-            sql_type(data_type)
-                .filter(|_| keeps_type && value == Literal::Null)
-                .map_or(value, |it| Literal::NullOf { sql_type: it.to_owned() }),
-        )
+        Some(match (value, json_type(data_type, dialect), sql_type(data_type)) {
+            (Literal::Text(text), Some(name), _) => Literal::Of { text, sql_type: name.to_owned() },
+            (Literal::Null, _, Some(name)) if keeps_type => {
+                Literal::NullOf { sql_type: name.to_owned() }
+            }
+            (other, ..) => other,
+        })
     };
     Ok(statement.with_values(values(portal, types)?.into_iter().zip(types).map(typed).collect()))
 }

@@ -3,7 +3,7 @@
 //! At most one batch is read ahead of the client. Invariant: rows have the columns that were
 //! described.
 
-use alluvium_engine::{Dialect, SqlMode};
+use alluvium_engine::{Described, Dialect, SqlMode};
 use pgwire::api::Type;
 use pgwire::api::results::FieldFormat;
 use std::collections::VecDeque;
@@ -62,7 +62,8 @@ pub(crate) fn fields(schema: &SchemaRef, format: &Format) -> Result<Vec<FieldInf
     }
     let info = |(index, field): (usize, &FieldRef)| {
         let data_type = column_type(field)?;
-        Ok(FieldInfo::new(field.name().clone(), None, None, data_type, format.format_for(index)))
+        Ok(FieldInfo::new(field.name().clone(), None, None, data_type, format.format_for(index))
+            .with_type_modifier(Described::type_modifier(field).unwrap_or(-1)))
     };
     schema.fields().iter().enumerate().map(info).collect()
 }

@@ -7,6 +7,7 @@ use crate::parse::statement::Statement;
 use crate::semantics::Typing;
 use datafusion::common::tree_node::TreeNode as _;
 use datafusion::logical_expr::ExprSchemable as _;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Schema, SchemaRef};
@@ -17,10 +18,36 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{Expr, Volatility};
 use datafusion::sql::sqlparser::ast;
 
+use alluvium_rows::formatted::marked;
+use alluvium_types::TextFormat;
+
 use crate::error::{Error, PredicateFault};
 use crate::parse::{Names, has_subquery, precedence, unsupported};
-use crate::semantics::formats::coerce_condition;
 use crate::semantics::typed_expr;
+
+/// Marks the text columns that have a format.
+pub(crate) fn with_marks(
+    columns: &Schema,
+    format_of: &dyn Fn(&str) -> Option<TextFormat>,
+) -> Schema {
+    let fields = columns.fields().iter().map(|it| {
+        let format = it.data_type().is_string().then(|| format_of(it.name())).flatten();
+        format.map_or_else(|| Arc::clone(it), |format| marked(it.as_ref().clone(), format).into())
+    });
+    Schema::new(Vec::from_iter(fields))
+}
+
+/// Marks the text columns that have a declared type.
+pub(crate) fn with_declared_types(columns: &Schema, declared: &BTreeMap<String, String>) -> Schema {
+    let mut fields = columns.fields().to_vec();
+    for field in fields.iter_mut().filter(|it| it.data_type().is_string()) {
+        if let Some(name) = declared.get(field.name()) {
+            let marks = Arc::make_mut(field).metadata_mut();
+            marks.insert(alluvium_sql::DECLARED_TYPE.to_owned(), name.clone());
+        }
+    }
+    Schema::new(fields)
+}
 
 /// Plans a condition over columns. It is the same for a row whoever evaluates it, and whenever.
 ///
@@ -58,14 +85,13 @@ pub(crate) fn row_value(
     let schema = DFSchema::try_from(Arc::clone(columns))?;
     let typing = Typing::of(&parsed, mode.clone())?;
     let marked = DFSchema::try_from(marked)?;
-    let mut expr = crate::lower::expr(&parsed, &marked, state, mode)?;
+    let expr = crate::lower::expr(&parsed, &marked, state, mode)?;
     if let Some(reason) = fault_of(&expr)? {
         return refused(reason);
     }
     if let Some(reason) = fault_of_type(&expr.get_type(&schema)?) {
         return refused(reason);
     }
-    coerce_condition(&mut expr, &marked, mode.dialect)?;
     typed_expr(expr, schema, &typing)
 }
 

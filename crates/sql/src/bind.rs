@@ -35,7 +35,7 @@ mod with;
 pub(crate) mod writes;
 
 use alluvium_types::Dialect;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::Schema;
 use sqlparser::ast;
@@ -43,6 +43,7 @@ use sqlparser::tokenizer::Location;
 
 pub use self::catalog_types::CatalogType;
 pub use self::dialect::IN_DIALECT;
+pub(crate) use self::dialect::number as exact_number;
 pub use self::literals::double_of;
 pub use self::names::postgres_name;
 use self::scope::{Clause, Level, Scope};
@@ -51,8 +52,10 @@ use crate::catalog::Catalog;
 use crate::columns::{ColumnId, Columns};
 use crate::decorrelate::Decorrelator;
 use crate::error::{Result, unsupported};
-use crate::expr::Expr;
+use crate::expr::{Expr, Kind};
 use crate::rel::{Copies, Op, Rel};
+use crate::sql_type::SqlType;
+use crate::typing::{Coercion, Types};
 
 /// How a text is read. A stored view keeps the columns that released versions gave it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -73,6 +76,8 @@ pub struct Options {
     pub dialect: Dialect,
     /// Whether the session has another time zone than UTC.
     pub has_zone: bool,
+    /// Whether the query is that of a view, which returns each `jsonb` key of a group as `jsonb`.
+    pub is_view: bool,
 }
 
 /// A query without correlation.
@@ -116,7 +121,7 @@ pub fn bind_query(
     options: Options,
 ) -> Result<Bound> {
     let mut binder = Binder::new(catalog, options);
-    let rel = binder.query(query).and_then(|output| binder.result(output))?;
+    let rel = binder.query(query).and_then(|output| binder.result(output, &[]))?;
     let Binder { columns, referenced, stars, .. } = binder;
     Ok(Bound { rel, columns, referenced, stars })
 }
@@ -132,11 +137,13 @@ pub fn bind_expr(
     options: Options,
 ) -> Result<(Expr, Columns)> {
     let mut binder = Binder { is_condition: true, ..Binder::new(catalog, options) };
-    let expr = binder.nested(|binder| {
-        let columns = binder.table_columns(row);
+    let mut expr = binder.nested(|binder| {
+        let types = row.fields().iter().map(|it| SqlType::of_field(it));
+        let columns = binder.table_columns(row, types);
         binder.level().scope = Scope::of_table(Vec::new(), columns);
         binder.expr_in(Clause::windowed("a condition"), expr)
     })?;
+    binder.coercion().expr(&mut expr);
     Ok((expr, binder.columns))
 }
 
@@ -161,38 +168,74 @@ impl<'a> Binder<'a> {
     }
 
     fn decorrelator(&mut self) -> Decorrelator<'_> {
-        Decorrelator { catalog: self.catalog, columns: &mut self.columns, copies: &mut self.copies }
+        let (catalog, dialect) = (&*self.catalog, self.options.dialect);
+        Decorrelator { catalog, dialect, columns: &mut self.columns, copies: &mut self.copies }
+    }
+
+    fn types(&self) -> Types<'_> {
+        Types { catalog: self.catalog, columns: &self.columns, dialect: self.options.dialect }
+    }
+
+    fn type_of(&self, expr: &Expr) -> SqlType {
+        self.types().of(expr)
+    }
+
+    fn coercion(&mut self) -> Coercion<'_> {
+        let (options, is_condition) = (self.options, self.is_condition);
+        Coercion { catalog: self.catalog, columns: &mut self.columns, options, is_condition }
     }
 
     /// Returns a query as the root of a plan: sorted, with the names of its result, and decorrelated.
-    fn result(&mut self, mut output: query::Output) -> Result<Rel> {
+    /// Its first columns are assigned to columns of some types.
+    fn result(&mut self, mut output: query::Output, assigned: &[SqlType]) -> Result<Rel> {
         if !output.is_sorted {
             output.rel.add(Op::Sort, std::mem::take(&mut output.order));
         }
         let list = output.items.into_iter().map(|item| self.result_column(&item.name, item.expr));
         let rel = Op::Project(list.collect()).over([output.rel]);
-        self.decorrelator().rel(rel)
+        let assigned = rel.columns().into_iter().zip(assigned.iter().cloned()).collect();
+        let rel = self.decorrelator().rel(rel)?;
+        Ok(self.completed(rel, assigned))
+    }
+
+    /// Applies the last passes to a plan without correlation. Some of its columns are assigned.
+    fn completed(&mut self, mut rel: Rel, assigned: BTreeMap<ColumnId, SqlType>) -> Rel {
+        crate::volatile::evaluate_once(&mut rel, &mut self.columns);
+        let mut coercion = self.coercion();
+        coercion.rel(&mut rel);
+        coercion.parameters(&rel, assigned);
+        rel
     }
 
     /// Adds a column of the current query, with the type of a value.
     fn column_for(&mut self, name: &str, value: &Expr) -> ColumnId {
-        let (data_type, format) = self.full_type(value);
-        let id = self.columns.add(name, data_type, self.levels.len());
-        self.columns[id].format = format;
+        let sql_type = self.types().of_value(value);
+        let id = self.columns.add(name, sql_type, self.levels.len());
+        self.columns[id].has_size = self.has_size(value);
         self.columns[id].catalog_type = self.catalog_type(value);
         id
     }
 
-    fn table_columns(&mut self, schema: &Schema) -> Vec<ColumnId> {
-        let fields = schema.fields().iter();
-        fields
-            .map(|it| {
-                let id = self.columns.add(it.name(), it.data_type().clone(), self.levels.len());
-                self.columns[id].format = alluvium_rows::formatted::format_of(it);
-                self.columns[id].catalog_type = text_search::of_field(it);
-                id
-            })
-            .collect()
+    fn has_size(&self, value: &Expr) -> bool {
+        match &value.kind {
+            Kind::Column(id) => self.columns[*id].has_size,
+            Kind::Cast { to, .. } => to.name().ends_with(')'),
+            _ => false,
+        }
+    }
+
+    fn table_columns(
+        &mut self,
+        schema: &Schema,
+        types: impl Iterator<Item = SqlType>,
+    ) -> Vec<ColumnId> {
+        let columns = schema.fields().iter().zip(types).map(|(field, sql_type)| {
+            let id = self.columns.add(field.name(), sql_type, self.levels.len());
+            self.columns[id].has_size = true;
+            self.columns[id].catalog_type = text_search::of_field(field);
+            id
+        });
+        columns.collect()
     }
 }
 

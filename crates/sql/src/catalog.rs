@@ -1,21 +1,24 @@
 //! What the binder needs from a query engine.
 
-use alluvium_types::{Constraint, TextFormat};
+use alluvium_types::Constraint;
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use sqlparser::ast;
 
 use crate::columns::Columns;
 use crate::error::{Error, Result};
-use crate::expr::Expr;
+use crate::expr::{Call, Expr, Literal};
 use crate::rel::Rel;
+use crate::sql_type::SqlType;
 
 /// One use of a table, a view or a table function.
 #[derive(Debug, Clone)]
 pub struct Table {
     /// The catalog's number for this use.
     pub id: usize,
-    /// Text columns are marked with their formats.
+    /// Text columns are marked with their declared types.
     pub schema: SchemaRef,
+    /// For each column.
+    pub types: Vec<SqlType>,
     /// The columns of the primary key.
     pub key: Vec<String>,
     /// Whether two scans in one query return the same rows.
@@ -33,6 +36,23 @@ pub enum FunctionKind {
     Window,
 }
 
+/// What decides the signature of a call.
+#[derive(Debug, Clone)]
+pub enum Argument<'a> {
+    Constant(&'a Literal),
+    Of(DataType),
+}
+
+/// A function of the catalog, for some arguments.
+#[derive(Debug, Clone)]
+pub struct Signature {
+    /// Its own name, if it is called by another.
+    pub name: String,
+    /// The types that the arguments of a scalar function are converted to.
+    pub parameters: Vec<DataType>,
+    pub result: DataType,
+}
+
 /// The tables, functions and types that a statement can name.
 pub trait Catalog {
     fn table(&mut self, name: &[String]) -> Result<Table>;
@@ -45,11 +65,11 @@ pub trait Catalog {
     /// Returns a type that is not built into SQL, such as `vector(3)`.
     fn extension_type(&self, name: &ast::DataType) -> Result<Option<FieldRef>>;
 
-    /// Returns the type of an expression before implicit casts, or `Null` if it has none.
-    fn type_of(&self, expr: &Expr, columns: &Columns) -> DataType;
+    /// Returns whether it has a function of its own by a name, which the library may have too.
+    fn has_own(&self, function: &str) -> bool;
 
-    /// Returns whether a text is a `uuid`, a `json` or a `jsonb`.
-    fn format_of(&self, expr: &Expr, columns: &Columns) -> Option<TextFormat>;
+    /// Returns its own function for a call, if that takes the arguments.
+    fn signature(&self, call: &Call, arguments: Vec<Argument<'_>>) -> Option<Signature>;
 
     /// Returns the name of a result column without an alias, in a query at this nesting level.
     fn name_of(&self, expr: &Expr, columns: &Columns, level: usize) -> Option<String>;

@@ -1,13 +1,12 @@
-//! The columns of a statement. Operators refer to them by id, never by name or position.
+//! The columns and parameters of a statement. Operators refer to a column by its id, never by its
+//! name or position.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
-
-use alluvium_types::TextFormat;
-use arrow::datatypes::DataType;
 
 use crate::bind::CatalogType;
 use crate::expr::Expr;
+use crate::sql_type::SqlType;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ColumnId(pub usize);
@@ -23,9 +22,9 @@ pub struct Column {
     pub(crate) second_name: Option<String>,
     /// Whether the second name becomes its own once the statement uses it.
     pub(crate) adopts_second_name: bool,
-    /// See [`crate::Catalog::type_of`].
-    pub data_type: DataType,
-    pub format: Option<TextFormat>,
+    pub sql_type: SqlType,
+    /// Whether a table or a cast declares the size of its type. A computed value has none.
+    pub has_size: bool,
     pub catalog_type: Option<CatalogType>,
     /// The nesting level of the query that it belongs to.
     pub level: usize,
@@ -33,34 +32,58 @@ pub struct Column {
     pub call: Option<Expr>,
 }
 
+#[derive(Debug)]
+pub(crate) struct Parameter {
+    pub(crate) sql_type: SqlType,
+    /// Whether a cast gives it that type, and not its context.
+    pub(crate) is_cast: bool,
+}
+
 #[derive(Debug, Default)]
-pub struct Columns(Vec<Column>);
+pub struct Columns {
+    columns: Vec<Column>,
+    /// By their numbers.
+    parameters: BTreeMap<usize, Parameter>,
+}
 
 impl Columns {
-    pub(crate) fn add(&mut self, name: &str, data_type: DataType, level: usize) -> ColumnId {
-        self.0.push(Column {
+    pub(crate) fn add(&mut self, name: &str, sql_type: SqlType, level: usize) -> ColumnId {
+        self.columns.push(Column {
             qualifier: Vec::new(),
             name: name.to_owned(),
             second_name: None,
             adopts_second_name: false,
-            data_type,
-            format: None,
+            sql_type,
+            has_size: false,
             catalog_type: None,
             level,
             call: None,
         });
-        ColumnId(self.0.len() - 1)
+        ColumnId(self.columns.len() - 1)
     }
 
     /// Adds a column that the statement cannot name.
     pub(crate) fn hidden(&mut self, name: &str) -> ColumnId {
-        self.add(name, DataType::Null, 0)
+        self.add(name, SqlType::Unknown, 0)
     }
 
     /// Adds a column with the name and the type of another.
     pub(crate) fn like(&mut self, other: ColumnId) -> ColumnId {
-        self.0.push(Column { call: None, ..self[other].clone() });
-        ColumnId(self.0.len() - 1)
+        self.columns.push(Column { call: None, ..self[other].clone() });
+        ColumnId(self.columns.len() - 1)
+    }
+
+    /// Keeps the first type of a parameter, unless a later one is that of a cast.
+    pub(crate) fn add_parameter(&mut self, number: usize, new: Parameter) {
+        if self.parameters.get(&number).is_none_or(|old| new.is_cast && !old.is_cast) {
+            self.parameters.insert(number, new);
+        }
+    }
+
+    /// Returns the type of a parameter, if the statement gives it one.
+    #[must_use]
+    pub fn parameter(&self, number: usize) -> Option<&SqlType> {
+        self.parameters.get(&number).map(|it| &it.sql_type)
     }
 }
 
@@ -76,12 +99,12 @@ impl Index<ColumnId> for Columns {
     type Output = Column;
 
     fn index(&self, id: ColumnId) -> &Column {
-        &self.0[id.0]
+        &self.columns[id.0]
     }
 }
 
 impl IndexMut<ColumnId> for Columns {
     fn index_mut(&mut self, id: ColumnId) -> &mut Column {
-        &mut self.0[id.0]
+        &mut self.columns[id.0]
     }
 }

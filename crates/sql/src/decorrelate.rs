@@ -11,22 +11,32 @@ mod conditions;
 mod domain;
 mod subqueries;
 
+use alluvium_types::Dialect;
+
 use crate::catalog::Catalog;
 use crate::columns::{ColumnId, ColumnSet, Columns};
 use crate::error::{Result, unsupported};
 use crate::expr::{Expr, Internal, Kind};
 use crate::rel::{Aggregate, Computed, Copies, JoinKind, Op, Rel, pass_on};
+use crate::sql_type::SqlType;
+use crate::typing::Types;
 
 /// The aggregates that return zero for no rows. All others return NULL.
 const COUNTS: [&str; 3] = ["approx_distinct", "count", "regr_count"];
 
 pub(crate) struct Decorrelator<'a> {
     pub(crate) catalog: &'a dyn Catalog,
+    pub(crate) dialect: Dialect,
     pub(crate) columns: &'a mut Columns,
     pub(crate) copies: &'a mut Copies,
 }
 
 impl Decorrelator<'_> {
+    fn type_of(&self, value: &Expr) -> SqlType {
+        Types { catalog: self.catalog, columns: self.columns, dialect: self.dialect }
+            .of_value(value)
+    }
+
     /// The result may have more columns, unless its root is a projection.
     pub(crate) fn rel(&mut self, Rel { mut op, mut inputs }: Rel) -> Result<Rel> {
         match op {

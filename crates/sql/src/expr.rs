@@ -123,6 +123,10 @@ pub enum Internal {
     Positions,
     /// The `bigint` of a `LIMIT` or `OFFSET`. It fails if that is negative.
     RowCount,
+    /// Its argument, whose text has this format.
+    Known(TextFormat),
+    /// Bytes that are equal for equal `jsonb` values. They sort by type and value, or else as text.
+    DocumentKey { is_by_value: bool },
 }
 
 /// A call. Its operands are the arguments, the filter, the partition keys and the sort keys.
@@ -167,6 +171,13 @@ impl Order {
 }
 
 impl Call {
+    /// Returns the call with only its arguments as operands.
+    #[must_use]
+    pub fn without_clauses(&self) -> Self {
+        let (name, arguments) = (self.name.clone(), self.arguments.clone());
+        Self { name, arguments, is_array: self.is_array, ..Self::default() }
+    }
+
     fn positional(name: &str, count: usize) -> Box<Self> {
         Box::new(Self { name: name.to_owned(), arguments: vec![None; count], ..Self::default() })
     }
@@ -271,6 +282,26 @@ impl Expr {
     #[must_use]
     pub fn as_column(&self) -> Option<ColumnId> {
         if let Kind::Column(id) = self.kind { Some(id) } else { None }
+    }
+
+    /// Returns the number of the parameter that it is.
+    #[must_use]
+    pub fn as_parameter(&self) -> Option<usize> {
+        let Kind::Parameter(name) = &self.kind else { return None };
+        name.strip_prefix('$')?.parse().ok()
+    }
+
+    /// Returns whether an operand of a `CASE` is one of its results.
+    pub(crate) fn is_case_result(&self, nth: usize) -> bool {
+        let Kind::Case { has_operand } = self.kind else { return false };
+        nth + 1 == self.args.len() || (0 < nth && nth % 2 != usize::from(has_operand))
+    }
+
+    /// Returns the results of a `CASE`, and its other operands.
+    pub(crate) fn case_operands(&mut self) -> (Vec<&mut Self>, Vec<&mut Self>) {
+        let mut are_results =
+            Vec::from_iter((0..self.args.len()).map(|nth| self.is_case_result(nth))).into_iter();
+        self.args.iter_mut().partition(|_| are_results.next() == Some(true))
     }
 
     pub(crate) fn as_text(&self) -> Option<&str> {

@@ -2,8 +2,9 @@
 //!
 //! [`bind_query`] resolves every name to a [`ColumnId`] by PostgreSQL's scope rules, and turns each
 //! correlated subquery into joins. [`bind_write`] does the same for a statement that changes rows.
-//! Both refuse a clause that they do not implement. The crate knows no query engine: tables,
-//! functions and their types come from a [`Catalog`] (ADR 0066).
+//! Both give each column and parameter a [`SqlType`], and refuse a clause that they do not implement.
+//! The crate knows no query engine: tables, and the engine's own functions, come from a [`Catalog`]
+//! (ADR 0066).
 //!
 //! Identifiers must already be folded, and are compared exactly. Binding recurses as deep as the
 //! statement nests.
@@ -18,10 +19,13 @@ mod error;
 mod expr;
 pub mod markers;
 mod rel;
+mod sql_type;
 pub mod statement;
 #[cfg(test)]
 mod tests;
 mod types;
+mod typing;
+mod volatile;
 
 pub use bind::text_search::DECLARED_TYPE;
 pub use bind::writes::{ASSIGN, WriteOptions, bind_write, column_named, keeps_digits, write_in};
@@ -29,11 +33,15 @@ pub use bind::{
     Bound, CatalogType, IN_DIALECT, Options, Reading, SINGLE_VALUE, StarExpansion, bind_expr,
     bind_query, double_of, is_set_function, postgres_name,
 };
-pub use catalog::{Catalog, Definition, FunctionKind, Intermediate, Table, WriteCatalog};
+pub use catalog::{
+    Argument, Catalog, Definition, FunctionKind, Intermediate, Signature, Table, WriteCatalog,
+};
 pub use columns::{Column, ColumnId, ColumnSet, Columns};
 pub use error::Error;
 pub use expr::{
     Call, Exclusion, Expr, Internal, Kind, Literal, Order, SortKey, SubqueryKind, Unary,
 };
 pub use rel::{Aggregate, Computed, JoinKind, Op, Rel, Sharing};
+pub use sql_type::{SqlType, any_vector, is_vector};
 pub use types::{UNSIZED_NUMERIC, declared_type, field_of, format_named};
+pub use typing::operator_function;

@@ -1,6 +1,6 @@
 //! The casts to `uuid`, `json` and `jsonb`, and the marks of JSON values in a plan.
 //!
-//! All their values are text. `semantics::formats` finds the format of a result from these names.
+//! All their values are text. The names of these calls tell the library which overload to take.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use datafusion::arrow::array::{AsArray as _, ListArray};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
-use datafusion::logical_expr::{BinaryExpr, Expr};
+use datafusion::logical_expr::Expr;
 
 use alluvium_rows::formatted::{canonical, canonical_text};
 use alluvium_types::TextFormat;
@@ -28,16 +28,12 @@ pub(crate) fn cast_name(format: TextFormat) -> &'static str {
 }
 
 /// Returns the function that a cast to an array of a format is planned as.
-pub(crate) fn array_cast_name(format: TextFormat) -> &'static str {
+fn array_cast_name(format: TextFormat) -> &'static str {
     match format {
         TextFormat::Uuid => "as_uuid_array",
         TextFormat::Json => "as_json_array",
         TextFormat::Jsonb => "as_jsonb_array",
     }
-}
-
-pub(crate) fn is_array_cast(name: &str) -> bool {
-    FORMATS.map(array_cast_name).contains(&name)
 }
 
 fn mark_name(format: TextFormat) -> &'static str {
@@ -62,27 +58,6 @@ pub(crate) fn declared_format(expr: &Expr) -> Option<TextFormat> {
     match call.func.inner().downcast_ref::<Resolved>() {
         Some(resolved) => resolved.function.result().format(),
         None => FORMATS.into_iter().find(|format| names(*format).contains(&call.name())),
-    }
-}
-
-/// Returns whether an expression is NULL, a parameter, or a string literal that is valid `jsonb`.
-pub(crate) fn is_untyped(expr: &Expr) -> bool {
-    let is_json = |text| canonical_text(text, TextFormat::Jsonb).is_ok();
-    match expr {
-        Expr::Literal(it, _) => it.is_null() || it.try_as_str().flatten().is_some_and(is_json),
-        _ => matches!(expr, Expr::Placeholder(_)),
-    }
-}
-
-/// Returns whether `||` joins two `jsonb` values. Beside other text, a `jsonb` is text.
-pub(crate) fn is_concatenation(
-    expr: &BinaryExpr,
-    format_of: &dyn Fn(&Expr) -> Option<TextFormat>,
-) -> bool {
-    let is_jsonb = |side: &Expr| format_of(side) == Some(TextFormat::Jsonb);
-    match is_jsonb(&expr.right) {
-        true => is_untyped(&expr.left) || is_jsonb(&expr.left),
-        false => is_untyped(&expr.right) && is_jsonb(&expr.left),
     }
 }
 

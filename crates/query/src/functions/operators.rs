@@ -9,6 +9,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 
 use alluvium_functions::Type;
+use alluvium_sql::operator_function;
 
 use super::call;
 use super::scalar::Unresolved;
@@ -47,44 +48,18 @@ fn function_of(
     expr: &RawBinaryExpr,
     type_of: &dyn Fn(&Expr) -> Type,
 ) -> Option<(&'static str, bool)> {
-    use BinaryOperator::{ArrowAt, AtArrow, Divide, Minus, Multiply};
-    let (left, right) = (|| type_of(&expr.left), || type_of(&expr.right));
-    let is_text = |it: Type| matches!(it, Type::Text | Type::Unknown);
-    let is_flat =
-        |it| matches!(it, Type::Array(of) if !matches!(*of, Type::Array(_) | Type::Other));
-    let name = match expr.op {
-        Multiply if left() == Type::Interval => "interval_mul",
-        Multiply if right() == Type::Interval => return Some(("interval_mul", true)),
-        Divide if left() == Type::Interval && right() != Type::Interval => "interval_div",
+    match expr.op {
         // A cast to `jsonb` is a call.
-        Minus if matches!(expr.left, Expr::Literal(..) | Expr::Cast(_) | Expr::Placeholder(_)) => {
-            return None;
+        BinaryOperator::Minus
+            if matches!(expr.left, Expr::Literal(..) | Expr::Cast(_) | Expr::Placeholder(_)) =>
+        {
+            None
         }
-        Minus => match right() {
-            Type::Text | Type::Unknown | Type::Integer | Type::Bigint | Type::Array(_)
-                if left() == Type::Text =>
-            {
-                "jsonb_delete"
-            }
-            _ => return None,
-        },
-        BinaryOperator::HashMinus => "jsonb_delete_path",
-        BinaryOperator::Arrow => "json_member",
-        BinaryOperator::LongArrow => "json_member_text",
-        BinaryOperator::HashArrow => "json_at_path",
-        BinaryOperator::HashLongArrow => "json_at_path_text",
-        BinaryOperator::Question => "json_has_key",
-        BinaryOperator::QuestionPipe => "jsonb_exists_any",
-        BinaryOperator::QuestionAnd => "jsonb_exists_all",
-        AtArrow | ArrowAt if is_text(left()) && is_text(right()) => "json_contains",
-        AtArrow | ArrowAt if is_flat(left()) || is_flat(right()) => "arraycontains",
-        BinaryOperator::PGOverlap => "arrayoverlap",
         BinaryOperator::Overlaps => {
-            period(&expr.left).and(period(&expr.right)).map(|_| "overlaps")?
+            period(&expr.left).and(period(&expr.right)).map(|_| ("overlaps", false))
         }
-        _ => return None,
-    };
-    Some((name, expr.op == ArrowAt))
+        _ => operator_function(&expr.op, &|| type_of(&expr.left), &|| type_of(&expr.right)),
+    }
 }
 
 /// Returns the values of a row of two.

@@ -3,7 +3,7 @@
 use crate::mode::SqlMode;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
+use datafusion::arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::catalog::{MemTable, TableFunctionArgs, TableProvider};
 use datafusion::common::{DFSchema, TableReference, internal_err, plan_err};
 use datafusion::datasource::empty::EmptyTable;
@@ -12,21 +12,23 @@ use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
 use datafusion::functions_table::generate_series::GenerateSeriesTable;
 use datafusion::logical_expr::planner::TypePlanner as _;
-use datafusion::logical_expr::{ExprSchemable as _, LogicalPlan, Volatility};
+use datafusion::logical_expr::{LogicalPlan, Volatility};
 use datafusion::sql::sqlparser::ast;
 use datafusion_pg_catalog::pg_catalog::oid_type_planner::PgOidTypePlanner;
 use futures::FutureExt as _;
 
-use alluvium_sql::{Catalog, Columns, Error, Expr, FunctionKind, Kind, Rel, Table};
-use alluvium_types::TextFormat;
+use alluvium_sql::{
+    Argument, Call, Catalog, Columns, Error, Expr, FunctionKind, Kind, Rel, Signature, Table,
+};
 
+use super::Lowered;
 use super::expressions::{Exprs, Purpose};
 use super::relations::Relations;
+use super::result::ResultColumn;
 use super::series;
 use crate::error::nearest;
 use crate::parse::MAIN;
 use crate::scan::DatasetTable;
-use crate::semantics::formats::Formats;
 use crate::semantics::{Typing, guarded_filter, typed_expr};
 
 type Provider = Arc<dyn TableProvider>;
@@ -137,8 +139,29 @@ impl<'a> SessionCatalog<'a> {
     }
 
     /// Lowers a plan over its tables.
-    pub(crate) fn lowered(&self, root: &Rel, columns: &Columns) -> PlanResult<LogicalPlan> {
-        Relations::new(root, columns, self).result(root, false)
+    pub(crate) fn lowered(
+        &self,
+        root: &Rel,
+        columns: &Columns,
+        is_view: bool,
+    ) -> PlanResult<Lowered> {
+        let lowered =
+            |are_typed| Relations::new(root, (columns, are_typed), self).result(root, is_view);
+        let has_parameter = |rel: &Rel| {
+            rel.op.exprs().into_iter().any(|it| it.any(&mut |it| it.as_parameter().is_some()))
+        };
+        // A parameter without a type is text. An expression that takes none reports that once it has
+        // the value.
+        let plan = lowered(true).or_else(|error| match root.any(&mut |it| has_parameter(it)) {
+            true => lowered(false),
+            false => Err(error),
+        })?;
+        let result = root.columns().into_iter().map(|id| &columns[id]).map(|column| ResultColumn {
+            sql_type: column.sql_type.clone(),
+            declared_type: column.catalog_type.and_then(|it| it.declared_name()),
+            has_size: column.has_size,
+        });
+        Ok(Lowered { result: result.collect(), ..plan.into() })
     }
 
     fn open(&mut self, name: &[String]) -> PlanResult<Table> {
@@ -160,9 +183,11 @@ impl<'a> SessionCatalog<'a> {
         }
         let whole = whole_table(&provider);
         let stored = whole.as_ref().unwrap_or(&provider).downcast_ref::<DatasetTable>();
+        let super::TableColumns { schema, types } = super::columns_of(&provider, self.state)?;
         let table = Table {
             id,
-            schema: super::marked_columns(&provider, self.state)?,
+            schema,
+            types,
             key: stored.map(|it| it.key_columns().to_vec()).unwrap_or_default(),
             is_repeatable: stored.is_some()
                 || provider.is::<MemTable>()
@@ -251,29 +276,16 @@ impl Catalog for SessionCatalog<'_> {
         extension_type(name)
     }
 
-    fn type_of(&self, expr: &Expr, columns: &Columns) -> DataType {
-        if let Some(id) = expr.as_column() {
-            return columns[id].data_type.clone();
-        }
-        let lowered = self.exprs(columns, Purpose::Type).lower(expr);
-        lowered.and_then(|it| it.get_type(&self.no_columns)).unwrap_or(DataType::Null)
+    fn has_own(&self, function: &str) -> bool {
+        super::signatures::has_own(function, self.state)
     }
 
-    fn format_of(&self, expr: &Expr, columns: &Columns) -> Option<TextFormat> {
-        match expr.as_column() {
-            Some(id) => columns[id].format,
-            None => Formats::WITHOUT_TABLES
-                .of_argument(&self.exprs(columns, Purpose::Type).lower(expr).ok()?, &[]),
-        }
+    fn signature(&self, call: &Call, arguments: Vec<Argument<'_>>) -> Option<Signature> {
+        self.exprs(&Columns::default(), Purpose::Row).signature(call, arguments)
     }
 
     fn name_of(&self, expr: &Expr, columns: &Columns, level: usize) -> Option<String> {
-        Some(
-            self.exprs(columns, Purpose::Name { level })
-                .lower(expr)
-                .ok()?
-                .schema_name()
-                .to_string(),
-        )
+        let named = |are_typed| self.exprs(columns, Purpose::Name { level, are_typed }).lower(expr);
+        Some(named(false).or_else(|_| named(true)).ok()?.schema_name().to_string())
     }
 }

@@ -1,7 +1,7 @@
 //! Bound expressions as DataFusion's.
 //!
-//! The binder also asks for the type and the name of an expression before there is a plan. Columns
-//! and subqueries are then variables, which carry their type and name with them.
+//! The binder also asks for the name of an expression before there is a plan. Columns and subqueries
+//! are then variables, which carry their type and name with them.
 
 use crate::mode::SqlMode;
 use std::sync::Arc;
@@ -19,9 +19,8 @@ use datafusion::logical_expr::expr::{
 use datafusion::logical_expr::type_coercion::other::get_coerce_type_for_case_expression;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, Subquery, cast, ident, lit};
 
-use alluvium_rows::formatted::marked;
 use alluvium_sql::{
-    ColumnId, Columns, Expr as Bound, Kind, Literal, Order, Rel, SubqueryKind, Unary,
+    ColumnId, Columns, Expr as Bound, Kind, Literal, Order, Rel, SqlType, SubqueryKind, Unary,
 };
 
 use super::literals::literal_as;
@@ -35,10 +34,11 @@ pub(super) enum Purpose<'a> {
     Plan(&'a Relations<'a>),
     /// Evaluation for a row of the schema.
     Row,
-    Type,
     /// The name of a result column, in a query at this nesting level.
     Name {
         level: usize,
+        /// Whether its parameters have types.
+        are_typed: bool,
     },
 }
 
@@ -57,7 +57,7 @@ pub(super) fn sort_key(key: Expr, order: Order) -> Sort {
     key.sort(order.is_ascending, order.has_nulls_first)
 }
 
-fn literal(value: &Literal) -> Expr {
+pub(super) fn literal(value: &Literal) -> Expr {
     match value {
         Literal::Null => lit(ScalarValue::Null),
         Literal::Boolean(it) => lit(*it),
@@ -89,11 +89,31 @@ impl Exprs<'_> {
     }
 
     pub(super) fn lower(&self, expr: &Bound) -> PlanResult<Expr> {
-        let lowered = self.node(expr, self.lower_all(&expr.args)?)?;
-        match expr.args.iter().any(|arg| matches!(arg.kind, Kind::Parameter(_))) {
-            true => Ok(lowered.infer_placeholder_types(self.schema)?.0),
-            false => Ok(lowered),
+        let mut args = self.lower_all(&expr.args)?;
+        // As NULL, a parameter has no part in the type of its alternatives.
+        if matches!(expr.kind, Kind::Case { .. }) || expr.function() == "coalesce" {
+            for arg in &mut args {
+                if let Expr::Placeholder(it) = arg {
+                    it.field.take_if(|it| it.data_type().is_numeric());
+                }
+            }
         }
+        self.node(expr, args)
+    }
+
+    /// Returns the type in which a parameter without a value is planned, if it has one.
+    fn parameter_type(&self, number: Option<usize>) -> Option<DataType> {
+        let are_typed = match self.purpose {
+            Purpose::Plan(relations) => relations.are_parameters_typed,
+            Purpose::Name { are_typed, .. } => are_typed,
+            Purpose::Row => false,
+        };
+        let inferred = number.and_then(|it| self.columns.parameter(it));
+        are_typed.then(|| match inferred.map_or(DataType::Utf8, SqlType::data_type) {
+            // Its value will bring its own precision and scale.
+            decimal if decimal.is_decimal() => DataType::Decimal128(10, 0),
+            other => other,
+        })
     }
 
     fn node(&self, expr: &Bound, mut args: Vec<Expr>) -> PlanResult<Expr> {
@@ -102,7 +122,10 @@ impl Exprs<'_> {
             Kind::Column(id) => self.column(*id)?,
             Kind::Literal(value) => literal(value),
             Kind::Parameter(name) => {
-                Expr::Placeholder(Placeholder::new_with_field(name.clone(), None))
+                let field = self
+                    .parameter_type(expr.as_parameter())
+                    .map(|it| Field::new("", it, true).into());
+                Expr::Placeholder(Placeholder::new_with_field(name.clone(), field))
             }
             Kind::Unary(op) => self.unary(*op, next())?,
             Kind::Binary(op) => self.binary(next(), op, next())?,
@@ -164,21 +187,14 @@ impl Exprs<'_> {
         let column = &self.columns[id];
         let name = match (self.purpose, &column.call) {
             (Purpose::Plan(relations), _) => return Ok(relations.column(id).into()),
-            (Purpose::Type, _) => {
-                let field = column
-                    .format
-                    .into_iter()
-                    .fold(Field::new("", column.data_type.clone(), true), marked);
-                return Ok(Expr::ScalarVariable(field.into(), vec![String::new()]));
-            }
             (_, Some(call)) => return self.lower(call),
             (Purpose::Row, None) => return Ok(ident(&column.name)),
-            (Purpose::Name { level }, None) if column.level < level => {
+            (Purpose::Name { level, .. }, None) if column.level < level => {
                 format!("outer_ref({})", column.full_name())
             }
             (Purpose::Name { .. }, None) => column.full_name(),
         };
-        Ok(variable(name, column.data_type.clone()))
+        Ok(variable(name, column.sql_type.data_type()))
     }
 
     fn subquery(&self, kind: &SubqueryKind, rel: &Rel, operands: &[Expr]) -> PlanResult<Expr> {
@@ -194,10 +210,9 @@ impl Exprs<'_> {
             (_, Purpose::Plan(_) | Purpose::Row) => {
                 return Err(Error::Predicate { reason: PredicateFault::Subquery }.into());
             }
-            (SubqueryKind::Scalar, Purpose::Type) => return self.column(rel.columns()[0]),
             (SubqueryKind::Scalar, _) => {
                 let column = &self.columns[rel.columns()[0]];
-                return Ok(variable(column.name.clone(), column.data_type.clone()));
+                return Ok(variable(column.name.clone(), column.sql_type.data_type()));
             }
             (SubqueryKind::Exists, _) => "EXISTS".to_owned(),
             (SubqueryKind::In, _) => "IN".to_owned(),

@@ -16,16 +16,16 @@ use datafusion::catalog::TableProvider;
 use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{ExplainOption, Expr, LogicalPlan, LogicalPlanBuilder};
 use datafusion::sql::sqlparser::ast;
 use datafusion::sql::sqlparser::tokenizer::Location;
 
-use alluvium_sql::{Columns, Error as BindError, Options, Reading, Rel, StarExpansion};
+use alluvium_sql::{Columns, Error as BindError, Options, Reading, Rel, SqlType, StarExpansion};
 
 use crate::error::{Error, invalid, nearest, unsupported};
 pub(crate) use catalog::{Origin, SessionCatalog, to_binder, whole_table};
 use expressions::{Exprs, Purpose};
-use relations::Relations;
+use result::ResultColumn;
 
 mod calls;
 mod catalog;
@@ -37,33 +37,61 @@ mod relations;
 pub(crate) mod result;
 mod series;
 pub(crate) mod shared;
+mod signatures;
 mod statements;
 mod usage;
 
 pub(crate) use statements::{explain_option, statement};
 
-/// The plan of a query, with what a view's definition needs from [`alluvium_sql::Bound`].
+/// The plan of a statement, with what the binder has found of it.
 pub(crate) struct Lowered {
     pub(crate) plan: LogicalPlan,
+    /// Empty unless the statement is a query.
+    pub(crate) result: Vec<ResultColumn>,
+    /// The columns and parameters of a query that was bound for this plan.
+    pub(crate) bound: Columns,
     pub(crate) referenced: BTreeSet<String>,
     pub(crate) stars: Vec<StarExpansion>,
-    /// For each column.
-    pub(crate) declared_types: Vec<Option<&'static str>>,
 }
 
-/// The extension of a session that returns the columns of a table, marked with their formats.
-pub(crate) struct TableFormats(pub(crate) fn(&Arc<dyn TableProvider>) -> PlanResult<SchemaRef>);
+impl From<LogicalPlan> for Lowered {
+    fn from(plan: LogicalPlan) -> Self {
+        let (result, bound, referenced, stars) = Default::default();
+        Self { plan, result, bound, referenced, stars }
+    }
+}
 
-pub(crate) fn marked_columns(
+impl Lowered {
+    /// Returns the statement that describes its plan.
+    pub(crate) fn explained(self, option: ExplainOption) -> PlanResult<Self> {
+        let plan = LogicalPlanBuilder::from(self.plan).explain_option_format(option)?.build()?;
+        Ok(Self { plan, result: Vec::new(), ..self })
+    }
+}
+
+pub(crate) struct TableColumns {
+    /// Text columns are marked with their declared types.
+    pub(crate) schema: SchemaRef,
+    pub(crate) types: Vec<SqlType>,
+}
+
+/// The extension of a session that knows the kinds of tables.
+pub(crate) struct TableTypes(pub(crate) fn(&Arc<dyn TableProvider>) -> PlanResult<TableColumns>);
+
+pub(crate) fn columns_of(
     table: &Arc<dyn TableProvider>,
     state: &SessionState,
-) -> PlanResult<SchemaRef> {
-    let marks = state.config().get_extension::<TableFormats>();
-    marks.map_or_else(|| Ok(table.schema()), |it| it.0(table))
+) -> PlanResult<TableColumns> {
+    if let Some(known) = state.config().get_extension::<TableTypes>() {
+        return known.0(table);
+    }
+    let schema = table.schema();
+    let types = schema.fields().iter().map(|it| SqlType::of_field(it)).collect();
+    Ok(TableColumns { schema, types })
 }
 
 pub(crate) fn options(mode: &SqlMode, reading: Reading) -> Options {
-    Options { reading, dialect: mode.dialect, has_zone: mode.zone.is_some() }
+    Options { reading, dialect: mode.dialect, has_zone: mode.zone.is_some(), is_view: false }
 }
 
 /// Lowers the query of a statement, or with a [`Reading`] that of a view.
@@ -72,17 +100,12 @@ pub(crate) fn query(
     view: Option<Reading>,
     state: &SessionState,
 ) -> PlanResult<Lowered> {
-    let reading = view.unwrap_or(Reading::AsWritten);
-    let mut catalog = SessionCatalog::new(state);
-    let bound =
-        alluvium_sql::bind_query(query, &mut catalog, options(&SqlMode::of(state), reading))
-            .map_err(from_binder)?;
-    let plan =
-        Relations::new(&bound.rel, &bound.columns, &catalog).result(&bound.rel, view.is_some())?;
-    let columns = bound.rel.columns().into_iter();
-    let declared_types =
-        columns.map(|id| bound.columns[id].catalog_type?.declared_name()).collect();
-    Ok(Lowered { plan, referenced: bound.referenced, stars: bound.stars, declared_types })
+    let (mut catalog, is_view) = (SessionCatalog::new(state), view.is_some());
+    let options = Options { is_view, ..options(&SqlMode::of(state), view.unwrap_or_default()) };
+    let alluvium_sql::Bound { rel, columns, referenced, stars } =
+        alluvium_sql::bind_query(query, &mut catalog, options).map_err(from_binder)?;
+    let lowered = catalog.lowered(&rel, &columns, is_view)?;
+    Ok(Lowered { bound: columns, referenced, stars, ..lowered })
 }
 
 /// Lowers a plan that was bound earlier. Of the tables of its statement, it reads those in `read`.
@@ -91,8 +114,8 @@ pub(crate) fn bound(
     columns: &Columns,
     (origins, read): (&[Origin], &[usize]),
     state: &SessionState,
-) -> PlanResult<LogicalPlan> {
-    SessionCatalog::reopened(origins, read, state)?.lowered(root, columns)
+) -> PlanResult<Lowered> {
+    SessionCatalog::reopened(origins, read, state)?.lowered(root, columns, false)
 }
 
 /// Lowers an expression over one row, without subqueries.

@@ -32,6 +32,7 @@ use super::result::{MARK, with_catalog_type};
 use super::shared::Shared;
 use super::usage::Usage;
 use crate::mode::SqlMode;
+use crate::semantics::document_key;
 
 /// The letters of a column's name that its name in a plan keeps.
 const NAME_LETTERS_MAX: usize = 24;
@@ -42,6 +43,7 @@ static QUERIES: AtomicUsize = AtomicUsize::new(0);
 pub(super) struct Relations<'a> {
     catalog: &'a SessionCatalog<'a>,
     columns: &'a Columns,
+    pub(super) are_parameters_typed: bool,
     usage: Usage,
     query: usize,
     /// The columns of the scans and `VALUES` lists that have been lowered.
@@ -79,10 +81,15 @@ fn prefer_type<'e>(cells: impl Iterator<Item = &'e mut Expr>, schema: &DFSchema)
 }
 
 impl<'a> Relations<'a> {
-    pub(super) fn new(root: &Rel, columns: &'a Columns, catalog: &'a SessionCatalog<'a>) -> Self {
+    pub(super) fn new(
+        root: &Rel,
+        (columns, are_parameters_typed): (&'a Columns, bool),
+        catalog: &'a SessionCatalog<'a>,
+    ) -> Self {
         Self {
             catalog,
             columns,
+            are_parameters_typed,
             usage: Usage::of(root),
             query: QUERIES.fetch_add(1, Ordering::Relaxed),
             scanned: RefCell::default(),
@@ -113,7 +120,11 @@ impl<'a> Relations<'a> {
 
     fn named(&self, value: Expr, id: ColumnId) -> Expr {
         let column = self.column(id);
-        if value.try_as_col() == Some(&column) { value } else { value.alias(column.name) }
+        if value.try_as_col() == Some(&column) {
+            value
+        } else {
+            value.alias_qualified(column.relation, column.name)
+        }
     }
 
     fn computed<'l>(
@@ -175,8 +186,12 @@ impl<'a> Relations<'a> {
             }
             Op::Recursive { id, is_all } => return self.recursive(rel, *id, *is_all),
             Op::Join(kind, on) => return self.join(*kind, [input(0)?, input(1)?], on),
-            Op::Intersect { is_all } => return Builder::intersect(input(0)?, input(1)?, *is_all),
-            Op::Except { is_all } => return Builder::except(input(0)?, input(1)?, *is_all),
+            Op::Intersect { is_all } => {
+                return Ok(self.by_keys(Builder::intersect(input(0)?, input(1)?, *is_all)?, rel));
+            }
+            Op::Except { is_all } => {
+                return Ok(self.by_keys(Builder::except(input(0)?, input(1)?, *is_all)?, rel));
+            }
             Op::UnionAll => {
                 let inputs = rel.inputs.iter().map(|it| self.lower(it).map(Arc::new));
                 return Union::try_new_with_loose_types(inputs.collect::<PlanResult<_>>()?)
@@ -186,6 +201,20 @@ impl<'a> Relations<'a> {
         };
         self.scanned.borrow_mut().extend(ids.into_iter().zip(leaf.schema().columns()));
         leaf.build()
+    }
+
+    /// Has the join of `INTERSECT` or `EXCEPT` match documents by their keys.
+    fn by_keys(&self, mut plan: LogicalPlan, rel: &Rel) -> LogicalPlan {
+        let LogicalPlan::Join(join) = &mut plan else { return plan };
+        let pairs = rel.inputs[0].columns().into_iter().zip(rel.inputs[1].columns());
+        for ((left, right), ids) in join.on.iter_mut().zip(pairs) {
+            if [ids.0, ids.1].iter().all(|id| self.columns[*id].sql_type.is_document()) {
+                for side in [left, right] {
+                    *side = document_key(std::mem::take(side), false);
+                }
+            }
+        }
+        plan
     }
 
     fn values(&self, rows: &[Vec<alluvium_sql::Expr>]) -> PlanResult<Builder> {

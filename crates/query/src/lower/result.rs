@@ -14,8 +14,11 @@ use datafusion::logical_expr::Expr;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::StreamExt as _;
 
-use alluvium_rows::formatted::{format_of, marked};
-use alluvium_sql::{CatalogType, DECLARED_TYPE};
+use alluvium_rows::formatted::{FORMAT_KEY, marked};
+use alluvium_sql::{CatalogType, DECLARED_TYPE, SqlType};
+use alluvium_types::Dialect;
+
+use super::Lowered;
 
 /// Begins the suffix.
 pub(super) const MARK: char = '\u{2}';
@@ -23,6 +26,69 @@ pub(super) const MARK: char = '\u{2}';
 /// The metadata of a result column that has a type of `pg_catalog`.
 const TYPE_OID: &str = "alluvium.pg_type";
 const TYPE_KEYS: [&str; 2] = [TYPE_OID, DECLARED_TYPE];
+/// The metadata of a result column whose type has a size: PostgreSQL's type modifier.
+const TYPE_MODIFIER: &str = "alluvium.pg_typmod";
+/// The modifier of a text or decimal type includes the size of PostgreSQL's length header.
+pub(crate) const TYPMOD_OFFSET: i32 = 4;
+
+/// What the binder knows of a column of a result.
+pub(crate) struct ResultColumn {
+    pub(crate) sql_type: SqlType,
+    /// The type that a table would declare for it, if that is one of text search.
+    pub(crate) declared_type: Option<&'static str>,
+    /// Whether the size of its type was declared, and not computed.
+    pub(super) has_size: bool,
+}
+
+/// Returns the type modifier of a text of some length, a decimal or a vector.
+pub(crate) fn modifier(data_type: &DataType, length: Option<i32>) -> Option<i32> {
+    match (data_type, length) {
+        (_, Some(length)) => Some(length.saturating_add(TYPMOD_OFFSET)),
+        (DataType::Decimal128(precision, scale), _) => {
+            Some(((i32::from(*precision) << 16) | i32::from(*scale)) + TYPMOD_OFFSET)
+        }
+        _ => crate::vector::dimensions(data_type).map(i32::from),
+    }
+}
+
+impl ResultColumn {
+    fn describe(&self, mut field: Field, dialect: Dialect) -> Field {
+        let (is_postgresql, is_text) =
+            (dialect == Dialect::Postgresql, field.data_type().is_string());
+        let (mut marks, mut length) = (Vec::new(), None);
+        match self.sql_type {
+            SqlType::Formatted(format) if is_text => field = marked(field, format),
+            SqlType::Implied(format) if is_text && is_postgresql => field = marked(field, format),
+            SqlType::Character { is_fixed, length: declared } if is_text => {
+                length = declared.and_then(|it| it.try_into().ok());
+                marks.push((TYPE_OID, if is_fixed { "1042" } else { "1043" }.to_owned()));
+            }
+            _ => {}
+        }
+        let size = modifier(field.data_type(), length).filter(|_| self.has_size);
+        marks.extend(size.map(|it| (TYPE_MODIFIER, it.to_string())));
+        for (key, value) in marks.into_iter().filter(|_| is_postgresql) {
+            field.metadata_mut().insert(key.to_owned(), value);
+        }
+        field
+    }
+}
+
+impl Lowered {
+    /// Marks the columns of its plan, before or after typing, with what Arrow's types do not tell.
+    pub(crate) fn described(&self, columns: &SchemaRef, dialect: Dialect) -> SchemaRef {
+        let fields = columns.fields().iter().enumerate().map(|(nth, field)| {
+            let field = restore_type(field.as_ref().clone(), self.plan.schema().field(nth));
+            self.result.get(nth).into_iter().fold(field, |field, it| it.describe(field, dialect))
+        });
+        Arc::new(Schema::new_with_metadata(Vec::from_iter(fields), columns.metadata().clone()))
+    }
+}
+
+/// Returns the type modifier of a result column, if the size of its type was declared.
+pub(crate) fn type_modifier(column: &Field) -> Option<i32> {
+    column.metadata().get(TYPE_MODIFIER)?.parse().ok()
+}
 
 /// Returns the declared types that columns are marked with.
 pub(crate) fn declared_types(result: &Schema) -> BTreeMap<String, String> {
@@ -32,7 +98,7 @@ pub(crate) fn declared_types(result: &Schema) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Returns the OID of a result column's type, if that is `"char"` or `oid[]`.
+/// Returns the OID of a result column's type, if its Arrow type stands for another.
 pub(crate) fn type_oid(column: &Field) -> Option<u32> {
     column.metadata().get(TYPE_OID)?.parse().ok()
 }
@@ -56,7 +122,7 @@ pub(super) fn with_catalog_type(item: Expr, catalog_type: Option<CatalogType>) -
 }
 
 /// Gives a column the catalog type that it had before typing, unless that has widened it.
-pub(crate) fn restore_type(mut column: Field, planned: &Field) -> Field {
+fn restore_type(mut column: Field, planned: &Field) -> Field {
     let fits = match column.data_type() {
         DataType::List(element) => *element.data_type() == DataType::Int32,
         other => other.is_string(),
@@ -82,15 +148,20 @@ pub(crate) fn with_output_names(schema: &SchemaRef) -> SchemaRef {
     Arc::new(Schema::new_with_metadata(fields.collect::<Vec<_>>(), schema.metadata().clone()))
 }
 
-/// Gives the columns of a result their names in the statement, and the text formats in `planned`.
+/// Gives the columns of a result their names in the statement, and the marks of [`Lowered::described`].
 pub(crate) fn restored_schema(computed: &SchemaRef, planned: &Schema) -> SchemaRef {
+    const COPIED: [&str; 2] = [FORMAT_KEY, TYPE_MODIFIER];
     let mut schema = with_output_names(computed);
-    let has_type = |field: &Field| TYPE_KEYS.iter().any(|key| field.metadata().contains_key(*key));
-    if planned.fields().iter().any(|field| format_of(field).is_some() || has_type(field)) {
+    let is_marked =
+        |it: &Field| TYPE_KEYS.iter().chain(&COPIED).any(|key| it.metadata().contains_key(*key));
+    if planned.fields().iter().any(|field| is_marked(field)) {
         let fields = schema.fields().iter().zip(planned.fields()).map(|(field, planned)| {
-            format_of(planned)
-                .into_iter()
-                .fold(restore_type(field.as_ref().clone(), planned), marked)
+            let mut field = restore_type(field.as_ref().clone(), planned);
+            for (key, value) in COPIED.iter().filter_map(|it| planned.metadata().get_key_value(*it))
+            {
+                field.metadata_mut().insert(key.clone(), value.clone());
+            }
+            field
         });
         schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
     }

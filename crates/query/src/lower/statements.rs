@@ -14,6 +14,7 @@ use datafusion::sql::sqlparser::ast::{
     self, DescribeAlias, ShowStatementFilter, ShowStatementOptions, Statement as Sql,
 };
 
+use super::Lowered;
 use super::catalog::provider;
 use super::result::with_output_names;
 use crate::error::unsupported;
@@ -39,15 +40,23 @@ const FUNCTIONS: &str = "
     SELECT DISTINCT signatures.*, function_type, description, syntax_example
     FROM signatures JOIN information_schema.routines ON routine_name = function_name";
 
-pub(crate) fn statement(whole: &Statement, state: &SessionState) -> PlanResult<LogicalPlan> {
-    let query = |query| super::query(query, None, state).map(|it| it.plan);
-    let inner = match whole {
-        Statement::Statement(inner) => inner.as_ref(),
-        Statement::Explain(explain) => return explained(explain, state),
-        _ => return Err(refused(whole).into()),
-    };
+pub(crate) fn statement(whole: &Statement, state: &SessionState) -> PlanResult<Lowered> {
+    match whole {
+        Statement::Statement(inner) => match inner.as_ref() {
+            Sql::Query(query) => super::query(query, None, state),
+            other => shown(other, whole, state).map(Lowered::from),
+        },
+        Statement::Explain(explain) => {
+            let option = explain_option(explain)?;
+            statement(&explain.statement, state)?.explained(option)
+        }
+        _ => Err(refused(whole).into()),
+    }
+}
+
+/// Plans `DESCRIBE` or `SHOW`.
+fn shown(inner: &Sql, whole: &Statement, state: &SessionState) -> PlanResult<LogicalPlan> {
     match inner {
-        Sql::Query(it) => query(it),
         Sql::ExplainTable { table_name, .. } => {
             described(&provider(&parts_of(table_name), state)?.schema())
         }
@@ -59,7 +68,7 @@ pub(crate) fn statement(whole: &Statement, state: &SessionState) -> PlanResult<L
             let Sql::Query(it) = statement.as_ref() else {
                 return plan_err!("DESCRIBE takes a table or a query");
             };
-            described(query(it)?.schema().inner())
+            described(super::query(it, None, state)?.plan.schema().inner())
         }
         Sql::ShowTables {
             terse: false,
@@ -101,7 +110,7 @@ fn parts_of(name: &ast::ObjectName) -> Vec<String> {
 
 /// Plans a query of this module.
 fn own(sql: &'static str, state: &SessionState) -> PlanResult<LogicalPlanBuilder> {
-    statement(&parse_single(tokenize(sql)?)?, state).map(LogicalPlanBuilder::from)
+    statement(&parse_single(tokenize(sql)?)?, state).map(|it| it.plan.into())
 }
 
 /// Plans the rows of `SHOW`, whose catalog is the same whichever database the client named.
@@ -112,12 +121,6 @@ fn listing(sql: &'static str, state: &SessionState) -> PlanResult<LogicalPlanBui
         name => ident(name),
     });
     rows.project(columns)
-}
-
-fn explained(explain: &ExplainStatement, state: &SessionState) -> PlanResult<LogicalPlan> {
-    let option = explain_option(explain)?;
-    let plan = LogicalPlanBuilder::from(statement(&explain.statement, state)?);
-    plan.explain_option_format(option)?.build()
 }
 
 pub(crate) fn explain_option(explain: &ExplainStatement) -> PlanResult<ExplainOption> {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
-use datafusion::logical_expr::{ExplainOption, LogicalPlan, LogicalPlanBuilder};
+use datafusion::logical_expr::ExplainOption;
 
 use alluvium_sql::statement::Plan;
 use alluvium_sql::{Columns, Op};
 
-use crate::lower::{self, Origin};
+use crate::lower::{self, Lowered, Origin};
 use crate::parse::statement::{Derived, Statement};
 use crate::schemas;
 use crate::scope::QueryScope;
@@ -66,11 +66,11 @@ impl BoundQuery {
         tables.map(|it| it.schema.key_columns.len()).sum()
     }
 
-    pub(crate) fn lower(&self, state: &SessionState) -> PlanResult<LogicalPlan> {
+    pub(crate) fn lower(&self, state: &SessionState) -> PlanResult<Lowered> {
         let Binding { columns, origins, .. } = &*self.binding;
         let plan = lower::bound(&self.plan.rel, columns, (origins, &self.tables()), state)?;
         match self.explain.clone() {
-            Some(option) => LogicalPlanBuilder::from(plan).explain_option_format(option)?.build(),
+            Some(option) => plan.explained(option),
             None => Ok(plan),
         }
     }

@@ -16,12 +16,12 @@ use alluvium_types::{Constraint, ConstraintKind, Schema};
 use super::Planner;
 use crate::cache::lru::Cache;
 use crate::condition::row_value;
+use crate::condition::with_declared_types;
 use crate::error::{Error, invalid};
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::planning_thread::STACK_BYTES;
 use crate::mode::SqlMode;
 use crate::parse::{build, check};
-use crate::semantics::formats::with_declared_types;
 use crate::semantics::guarded_filter;
 
 /// The total length of the cached definitions.

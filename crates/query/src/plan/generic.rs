@@ -6,7 +6,6 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::datasource::source_as_provider;
 use datafusion::error::Result as PlanResult;
@@ -27,13 +26,9 @@ const TOKENS_MAX: usize = 400;
 /// What each column of each operator is taken to need, besides its name.
 const COLUMN_BYTES: usize = 512;
 
-/// A plan, and its columns with their text formats.
-type Optimized = (LogicalPlan, SchemaRef);
-
 pub(crate) struct GenericPlan {
     bound: LogicalPlan,
     optimized: LogicalPlan,
-    formats: SchemaRef,
 }
 
 /// Behind `dyn` for compile time, as the template of `SharedSession` is.
@@ -45,8 +40,8 @@ impl Planner {
         &self,
         (sql, plan): (&Statement, LogicalPlan),
         scope: &QueryScope,
-        optimize: impl Fn(LogicalPlan) -> PlanResult<Optimized>,
-    ) -> PlanResult<Optimized> {
+        optimize: impl Fn(LogicalPlan) -> PlanResult<LogicalPlan>,
+    ) -> PlanResult<LogicalPlan> {
         // An uncommitted definition can have the schema version of another.
         let is_eligible =
             (1..=TOKENS_MAX).contains(&sql.words().len()) && scope.pending.catalog.is_empty();
@@ -66,22 +61,21 @@ impl Planner {
         let shape = Shape::without_strings(sql, &vectors.texts(), table.dataset(), &scope.mode);
         // The plans differ if the text of a vector has another use too. Sources are not compared.
         let cached = self.generic_plans.get(&shape).filter(|it| it.bound == extracted.data);
-        let (plan, formats) = if let Some(cached) = cached {
-            (with_source(cached.optimized.clone(), &source)?, Arc::clone(&cached.formats))
+        let plan = if let Some(cached) = cached {
+            with_source(cached.optimized.clone(), &source)?
         } else {
-            let (plan, formats) = optimize(extracted.data.clone())?;
+            let plan = optimize(extracted.data.clone())?;
             let none: Arc<dyn TableSource> = Arc::new(LogicalTableSource::new(source.schema()));
             let generic = GenericPlan {
                 bound: with_source(extracted.data, &none)?,
                 optimized: with_source(plan.clone(), &none)?,
-                formats: Arc::clone(&formats),
             };
             let bytes = len_bytes(&generic.bound)? + len_bytes(&plan)?;
             self.generic_plans.put(shape, Arc::new(Box::new(Box::new(generic))), bytes);
-            (plan, formats)
+            plan
         };
         let plan = plan.transform_up(|node| replace_calls(node, &mut |call| vectors.bind(call)))?;
-        Ok((plan.data, formats))
+        Ok(plan.data)
     }
 }
 

@@ -31,7 +31,7 @@ use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::registry::{Requester, cancel_function};
 use crate::exec::slot::PoolCell;
-use crate::lower::{self, result::restore_columns};
+use crate::lower::{self, Lowered, result::restore_columns};
 use crate::name_lookup::names_in;
 use crate::parse::{Names, Parsed, Relation, is_explained, precedence, sql_statement_mut};
 use crate::scope::QueryScope;
@@ -47,9 +47,9 @@ use session::SharedSession;
 pub(crate) mod assignment;
 pub(crate) mod bound;
 mod cacheability;
+pub(crate) mod columns;
 mod effects;
 pub(crate) mod execution;
-pub(crate) mod formats;
 pub(crate) mod formula;
 mod generic;
 mod point_lookup;
@@ -97,7 +97,7 @@ impl Planner {
         let catalog = Arc::new(QueryCatalog::new(Arc::clone(scope)));
         let mut state = self.session.open(catalog, Arc::clone(&scope.stores), memory_bytes)?;
         crate::view::settings::install(&scope.mode, &mut state);
-        state.config_mut().set_extension(Arc::new(lower::TableFormats(formats::of_table)));
+        state.config_mut().set_extension(Arc::new(lower::TableTypes(columns::of_table)));
         state.config_mut().options_mut().extensions.insert(scope.stop.clone());
         // Functions get this copy of the options when they run.
         if let Some(options) = &mut state.execution_props_mut().config_options {
@@ -155,12 +155,12 @@ impl Planner {
         {
             return Ok(answer);
         }
-        let (execution, formats) =
+        let (execution, columns) =
             self.optimize((sql, input), scope, memory_bytes, &mut lookup).await?;
         let batches = Execution { pool: Arc::clone(pool), ..execution }.start().await;
         let batches =
             batches.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
-        let batches = restore_columns(batches, &formats);
+        let batches = restore_columns(batches, &columns);
         let batches = row_locks::record(batches, locked, Arc::clone(&scope.stats))
             .map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
         Ok(match lookup {
@@ -169,7 +169,7 @@ impl Planner {
         })
     }
 
-    /// Returns the optimized plan of a statement, and its columns with their text formats. Takes
+    /// Returns the optimized plan of a statement, and its columns with their SQL types. Takes
     /// `lookup` if the result must not be cached.
     pub(crate) async fn optimize(
         &self,
@@ -178,7 +178,10 @@ impl Planner {
         memory_bytes: usize,
         lookup: &mut Option<ResultLookup>,
     ) -> Result<(Execution, SchemaRef), Error> {
-        let (plan, typing, mut state) = Box::pin(self.lowered(input, scope, memory_bytes)).await?;
+        let (lowered, typing, mut state) =
+            Box::pin(self.lowered(input, scope, memory_bytes)).await?;
+        let columns = lowered.described(lowered.plan.schema().inner(), scope.mode.dialect);
+        let plan = lowered.plan;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
         // One partition keeps changes in log order.
         let is_serial = is_point_lookup(&plan).map_err(recovered)?
@@ -190,7 +193,7 @@ impl Planner {
         *lookup = lookup.take().filter(|lookup| {
             lookup.matches_plan(&scope.dependencies) && matches!(is_repeatable(&plan), Ok(true))
         });
-        let (plan, formats) = self
+        let plan = self
             .optimize_once((sql, plan), scope, |it| optimized(it, &typing, scope, &state))
             .map_err(recovered)?;
         let plan = shared_filters::push_down(plan, &state).map_err(recovered)?;
@@ -206,7 +209,7 @@ impl Planner {
         let plan = text_keys::read_as_views(plan.data).map_err(recovered)?;
         let plan = text_filters::read_as_views(plan).map_err(recovered)?;
         let (scope, pool) = (Arc::clone(scope), PoolCell::default());
-        Ok((Execution { state, plan, memory_bytes, scope, coordinator, pool }, formats))
+        Ok((Execution { state, plan, memory_bytes, scope, coordinator, pool }, columns))
     }
 
     pub(crate) fn input(&self, sql: &Statement, scope: &QueryScope) -> Result<Input, Error> {
@@ -222,7 +225,7 @@ impl Planner {
         input: Input,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
-    ) -> Result<(LogicalPlan, Arc<Typing>, SessionState), Error> {
+    ) -> Result<(Lowered, Arc<Typing>, SessionState), Error> {
         let tables = match &input {
             Input::Tree(resolved) => resolved.2.tables().collect(),
             Input::Bound(query) => query.names(),
@@ -282,22 +285,20 @@ impl Planner {
     }
 }
 
-/// Types and optimizes a bound plan. Also returns its columns with their text formats.
+/// Types and optimizes a bound plan.
 fn optimized(
     plan: LogicalPlan,
     typing: &Typing,
     scope: &QueryScope,
     state: &SessionState,
-) -> PlanResult<(LogicalPlan, SchemaRef)> {
-    let plan = formats::coerce(plan)?;
-    let formats = formats::with_formats(plan.schema().inner(), &plan, scope.mode.dialect);
-    let mut plan = typed_plan(formats::compare_documents(plan, scope.mode.dialect)?, typing)?;
+) -> PlanResult<LogicalPlan> {
+    let mut plan = typed_plan(plan, typing)?;
     if !scope.bound().is_empty() {
         plan = crate::view::query::inline(plan)?;
     }
     // The optimizer computes what is constant.
     let plan = lower::inlining::optimize(effects::keep_effects(plan)?, state)?;
-    Ok((effects::none_in_explain(plan)?, formats))
+    effects::none_in_explain(plan)
 }
 
 /// Prepares a statement for the binder.

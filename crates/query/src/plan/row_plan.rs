@@ -62,13 +62,14 @@ impl Planner {
     ) -> Result<Option<RowPlan>, Error> {
         let (statement, typing, _) = self.resolve(sql, scope)?;
         let state = self.state(scope, memory_bytes)?;
-        let compiled = lower::statement(&statement, &state).and_then(|plan| {
-            if !is_repeatable(&plan)? {
+        let compiled = lower::statement(&statement, &state).and_then(|lowered| {
+            if !is_repeatable(&lowered.plan)? {
                 return Ok(None);
             }
-            let (plan, formats) = optimized(plan, &typing, scope, &state)?;
+            let columns = lowered.described(lowered.plan.schema().inner(), scope.mode.dialect);
+            let plan = optimized(lowered.plan, &typing, scope, &state)?;
             let compiled = RowPlan::of(&plan, table, &state)?;
-            Ok(compiled.map(|it| RowPlan { schema: restored_schema(&it.schema, &formats), ..it }))
+            Ok(compiled.map(|it| RowPlan { schema: restored_schema(&it.schema, &columns), ..it }))
         });
         compiled.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))
     }

@@ -84,7 +84,7 @@ impl Planner {
         if current != record {
             return Box::pin(self.view_table((name, current), (scope, at), budget)).await;
         }
-        let Lowered { plan, declared_types, .. } = match plan {
+        let Lowered { plan, result, .. } = match plan {
             Ok(lowered) => lowered,
             Err(Error::NotPermitted { .. } | Error::RoleRequired { .. }) => {
                 return Err(broken("its owner may no longer read what it reads".to_owned()));
@@ -107,11 +107,13 @@ impl Planner {
         let plan =
             inline(plan).and_then(|plan| LogicalPlanBuilder::from(plan).project(named)?.build());
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, budget.0))?;
-        let types = record.view.columns.iter().zip(declared_types);
-        let declared_types =
-            types.filter_map(|(field, it)| Some((field.name.clone(), it?.to_owned()))).collect();
+        let declared = record.view.columns.iter().zip(&result);
+        let declared =
+            declared.filter_map(|(it, own)| Some((it.name.clone(), own.declared_type?.into())));
+        let (declared_types, types) =
+            (declared.collect(), result.into_iter().map(|it| it.sql_type).collect());
         let is_open = is_open && mode.zone == scope.mode.zone;
-        Ok(Arc::new(QueryViewTable { name, plan, declared_types, mode, is_open }))
+        Ok(Arc::new(QueryViewTable { name, plan, types, declared_types, mode, is_open }))
     }
 
     /// Plans a view in the time zone of its creation. A reader from whom it hides nothing gets their
@@ -161,9 +163,7 @@ impl Planner {
         let query = query_of_view(&mut statement)?;
         let plan_as = |reading| {
             let lowered = lower::query(query, Some(reading), &state)?;
-            super::formats::coerce(lowered.plan)
-                .and_then(|plan| super::formats::compare_documents(plan, scope.mode.dialect))
-                .and_then(|plan| typed_plan(plan, &typing))
+            typed_plan(lowered.plan, &typing)
                 .and_then(|plan| fix_instants(plan, &scope.mode, reading == Reading::AsWritten))
                 .map(|plan| Lowered { plan, ..lowered })
         };

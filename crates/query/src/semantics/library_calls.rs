@@ -9,8 +9,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::functions::string::expr_fn::contains;
 use datafusion::logical_expr::expr::{ScalarFunction, Sort};
 use datafusion::logical_expr::{
-    AggregateUDF, AggregateUDFImpl as _, Expr, Operator, ReturnFieldArgs, WindowFunctionDefinition,
-    lit, when,
+    AggregateUDF, AggregateUDFImpl as _, Expr, ReturnFieldArgs, WindowFunctionDefinition, lit, when,
 };
 
 use alluvium_functions::{Function, Kind as CallKind, Type, resolve};
@@ -80,13 +79,6 @@ impl Scope<'_> {
     /// Resolves a node whose children are typed.
     pub(super) fn resolve_call(&self, expr: &mut Expr) -> PlanResult<bool> {
         match expr {
-            Expr::BinaryExpr(it) if it.op == Operator::StringConcat => {
-                if !json::is_concatenation(it, &json::declared_format) {
-                    return Ok(false);
-                }
-                let sides = [&mut it.left, &mut it.right].map(|it| std::mem::take(it.as_mut()));
-                *expr = call("jsonb_concat", sides.into());
-            }
             Expr::Cast(cast) => {
                 let Some(name) = self.cast_function(&cast.expr, cast.field.data_type()) else {
                     return Ok(false);

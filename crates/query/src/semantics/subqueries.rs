@@ -1,4 +1,4 @@
-//! The functions that decorrelated subqueries call: see [`Internal`].
+//! The functions that the binder calls, mostly for decorrelated subqueries: see [`Internal`].
 
 use std::sync::Arc;
 
@@ -22,12 +22,17 @@ use alluvium_sql::Internal;
 use super::function::Function;
 use super::rewrite::{replace, type_of};
 
-pub(crate) fn internal_call(function: Internal, args: Vec<Expr>, schema: &DFSchema) -> Expr {
+pub(crate) fn internal_call(function: Internal, mut args: Vec<Expr>, schema: &DFSchema) -> Expr {
     match function {
         Internal::OnlyRow => OnlyRow.call(args),
         Internal::OrEmpty => OrEmpty.call(args),
         Internal::Positions => Positions.call(args),
         Internal::RowCount => RowCount.call(args),
+        Internal::DocumentKey { is_by_value } => super::document_key(args.remove(0), is_by_value),
+        Internal::Known(format) => match type_of(&args[0], schema) {
+            DataType::Null => args.remove(0),
+            data_type => crate::functions::json::mark(data_type, format).call(args),
+        },
         // An argument without a type would make the key NULL.
         Internal::RowKey => {
             let typed = |arg: Expr| if type_of(&arg, schema).is_null() { lit(true) } else { arg };

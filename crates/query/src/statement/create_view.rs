@@ -3,10 +3,10 @@
 //! A view that selects columns and rows of one table or view is stored as that, and may have
 //! redactions. Its filter is planned here, to check it. Any other is a `query_view`.
 
+use crate::condition::{with_declared_types, with_marks};
 use crate::mode::SqlMode;
 use crate::parse::printed;
-use crate::plan::formats::declared_types;
-use crate::semantics::formats::{with_declared_types, with_marks};
+use crate::plan::columns::declared_types;
 use crate::semantics::guarded_filter;
 use datafusion::execution::SessionState;
 use std::collections::BTreeSet;

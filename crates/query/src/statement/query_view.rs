@@ -27,7 +27,6 @@ use crate::parse::{
     tokenize,
 };
 use crate::plan::Planner;
-use crate::plan::formats::with_formats;
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::view::settings::stored_query;
@@ -81,14 +80,12 @@ impl Planner {
                 stored_query(&scope.mode, &ExpandStars(&lowered.stars).apply(&view.query)?);
             lowered = self.plan_definition((&view, Reading::Stored), scope, memory_bytes).await?;
         }
-        let (plan, used) = (lowered.plan, &lowered.referenced | &calls.columns);
+        let used = &lowered.referenced | &calls.columns;
         for source in &mut view.sources {
             source.used = source.columns.iter().filter(|it| used.contains(*it)).cloned().collect();
         }
-        view.columns = described(
-            &with_formats(&with_output_names(plan.schema().inner()), &plan, scope.mode.dialect),
-            columns,
-        )?;
+        let result = with_output_names(lowered.plan.schema().inner());
+        view.columns = described(&lowered.described(&result, scope.mode.dialect), columns)?;
         let name =
             name.parse().map_err(|error: alluvium_types::Error| invalid(error.to_string()))?;
         let put = DdlAction::Define(Definition::PutQueryView { name, view, replaces });

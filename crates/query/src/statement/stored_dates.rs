@@ -85,8 +85,7 @@ impl Planner {
     ) -> Result<TypedLiterals, Error> {
         let (statement, typing, _) = self.resolve(query, scope)?;
         lower::statement(&statement, &self.state(scope, PLANNING_BYTES)?)
-            .and_then(crate::plan::formats::coerce)
-            .and_then(|plan| typed_plan(plan, &typing))
+            .and_then(|it| typed_plan(it.plan, &typing))
             .and_then(|plan| TypedLiterals::of(&plan, scope.mode.style.date_order))
             .map_err(|error| from_datafusion(error, &scope.stats, PLANNING_BYTES))
     }

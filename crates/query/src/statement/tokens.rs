@@ -8,6 +8,8 @@ use crate::mode::SqlMode;
 use crate::parse::cursor::words;
 use crate::parse::parameters::{Literal, number_at};
 use crate::parse::statement::Statement;
+use alluvium_rows::formatted::canonical_text;
+use alluvium_types::TextFormat;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, BooleanArray, Int64Array, NullArray, StringArray};
@@ -119,6 +121,9 @@ pub(super) fn cell(cursor: &mut Cursor<'_>, statement: &Statement) -> Option<Cel
             Literal::Boolean(truth) => Cell::Boolean(*truth),
             Literal::Integer(number) => Cell::Number(number.to_string()),
             Literal::Text(text) => Cell::Text(text.clone(), DataType::Utf8),
+            Literal::Of { text, sql_type } if let Some(to) = TextFormat::named(sql_type) => {
+                Cell::Text(canonical_text(text, to).ok()?, DataType::Utf8)
+            }
             Literal::Of { text, sql_type } => {
                 Cell::Text(text.clone(), cast_type(&mut Cursor::new(&words(sql_type).ok()?))?)
             }

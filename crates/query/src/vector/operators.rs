@@ -1,13 +1,11 @@
 //! The operators of vectors: distances, arithmetic, and comparisons with other types.
 //!
-//! On other types, `<=>` means `IS NOT DISTINCT FROM` and has the precedence of `=`. The parser
-//! knows no types, so a cosine distance is regrouped here to bind as tightly as in PostgreSQL.
+//! On other types, `<=>` means `IS NOT DISTINCT FROM`.
 
-use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, plan_err};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, cast};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 
 use alluvium_rows::vector::is_convertible;
@@ -30,7 +28,7 @@ impl ExprPlanner for Operators {
             LtDashGt => Operation::Distance(Metric::L2),
             Custom(symbol) if symbol == "<#>" => Operation::Distance(Metric::NegativeInnerProduct),
             Custom(symbol) if symbol == "<+>" => Operation::Distance(Metric::L1),
-            Spaceship => return cosine_distance(raw, schema),
+            Spaceship if has_vector() => Operation::Distance(Metric::Cosine),
             BinaryOperator::Plus if has_vector() => Operation::Add,
             BinaryOperator::Minus if has_vector() => Operation::Subtract,
             BinaryOperator::Multiply if has_vector() => Operation::Multiply,
@@ -88,53 +86,4 @@ fn no_operator<T>(raw: &RawBinaryExpr, schema: &DFSchema) -> PlanResult<T> {
     // An unknown column is the better error.
     let (left, right) = (raw.left.get_type(schema)?, raw.right.get_type(schema)?);
     plan_err!("operator does not exist: {} {} {}", type_name(&left), raw.op, type_name(&right))
-}
-
-/// Plans `<=>` if it stands beside a vector, as in `1 > a <=> b` and `a <=> b BETWEEN 0 AND 1`.
-fn cosine_distance(
-    mut raw: RawBinaryExpr,
-    schema: &DFSchema,
-) -> PlanResult<PlannerResult<RawBinaryExpr>> {
-    let (left, right) = (last_operand(&mut raw.left), first_operand(&mut raw.right));
-    if !yields_vector(left, schema) && !yields_vector(right, schema) {
-        return Ok(PlannerResult::Original(raw));
-    }
-    let operands = RawBinaryExpr {
-        op: BinaryOperator::Spaceship,
-        left: std::mem::take(left),
-        right: std::mem::take(right),
-    };
-    *right = call(Operation::Distance(Metric::Cosine), operands, schema)?;
-    *left = raw.right;
-    // What is compared with the distance was cast for a comparison with its left operand.
-    if let Expr::BinaryExpr(comparison) = &mut raw.left
-        && let Expr::Cast(bound) = comparison.left.as_mut()
-        && matches!(bound.field.data_type(), list @ DataType::List(_) if is_vector(list))
-    {
-        *comparison.left = std::mem::take(bound.expr.as_mut());
-    }
-    Ok(PlannerResult::Planned(raw.left))
-}
-
-/// Returns the part of an expression that stands right before a following `<=>`.
-fn last_operand(expr: &mut Expr) -> &mut Expr {
-    use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
-    let is_comparison = |op| matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq);
-    if matches!(expr, Expr::BinaryExpr(binary) if !is_comparison(binary.op)) {
-        return expr;
-    }
-    match expr {
-        Expr::BinaryExpr(comparison) => &mut comparison.right,
-        Expr::Between(between) => &mut between.high,
-        other => other,
-    }
-}
-
-/// Returns the part of an expression that stands right after a preceding `<=>`.
-fn first_operand(expr: &mut Expr) -> &mut Expr {
-    match expr {
-        Expr::Between(between) => &mut between.expr,
-        Expr::InList(list) => &mut list.expr,
-        other => other,
-    }
 }

@@ -11,6 +11,9 @@ use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
 
 use crate::parse::is_main;
 
+pub use alluvium_sql::any_vector as any_type;
+pub use alluvium_sql::is_vector;
+
 /// The OID of `vector`. It is above PostgreSQL's own types and below those of tables.
 pub const OID: u32 = 14_000;
 /// The OID of `vector[]`.
@@ -18,27 +21,11 @@ pub const ARRAY_OID: u32 = 14_001;
 
 const NAME: &str = "vector";
 
-/// Returns whether a type is `vector` or `vector(n)`.
-#[must_use]
-pub fn is_vector(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::List(element) => {
-            element.name() == NAME && *element.data_type() == DataType::Float32
-        }
-        _ => dimensions(data_type).is_some(),
-    }
-}
-
 /// Returns the `n` of `vector(n)`.
 pub(crate) fn dimensions(data_type: &DataType) -> Option<u16> {
     let DataType::FixedSizeList(element, _) = data_type else { return None };
     let is_column_type = element.name() == Field::LIST_FIELD_DEFAULT_NAME;
     alluvium_rows::vector::dimensions(data_type).filter(|_| is_column_type)
-}
-
-/// Returns the type of vectors of any dimensions.
-pub fn any_type() -> DataType {
-    DataType::List(any_element())
 }
 
 pub(super) fn any_element() -> FieldRef {

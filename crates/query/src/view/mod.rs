@@ -4,10 +4,10 @@
 //! applies to `AS OF` queries, so that an older one cannot reveal what has been redacted since. It
 //! reads the same table at every index, and fails where the columns that it uses were not the same.
 
-use crate::lower::{marked_columns, result::declared_types};
+use crate::condition::{with_declared_types, with_marks};
+use crate::lower::{columns_of, result::declared_types};
 use crate::mode::SqlMode;
 use crate::parse::statement::Statement;
-use crate::semantics::formats::{with_declared_types, with_marks};
 use alluvium_types::Dialect;
 use std::fmt;
 use std::sync::Arc;
@@ -399,7 +399,7 @@ impl ViewTable {
                 let planner = settings::in_mode(planner, &mode);
                 let planner: &SessionState = &planner;
                 let formats = |column: &str| stored_format(self.base.as_ref(), column);
-                let declared = declared_types(&*marked_columns(&self.base, planner)?);
+                let declared = declared_types(&columns_of(&self.base, planner)?.schema);
                 let marked = with_declared_types(&with_marks(&base, &formats), &declared);
                 let filter = condition((planner, &mode), &base, marked, &Statement::from(text))?;
                 let filter = guarded_filter(filter, Arc::clone(&base).try_into()?, planner, &mode)?;

@@ -20,6 +20,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_plan::ExecutionPlan;
 
+use alluvium_sql::SqlType;
 use alluvium_types::DatasetName;
 
 use super::leakproof;
@@ -33,6 +34,8 @@ use crate::scan::provider::delegate_scan;
 pub(crate) struct QueryViewTable {
     pub(crate) name: DatasetName,
     pub(crate) plan: LogicalPlan,
+    /// For each column, as the binder has it.
+    pub(crate) types: Vec<SqlType>,
     pub(crate) declared_types: BTreeMap<String, String>,
     /// The mode of its plan.
     pub(crate) mode: SqlMode,

@@ -155,9 +155,14 @@ impl Binder<'_> {
         }
         let mut array = self.expr(set)?;
         as_array(&mut array);
+        let is_comparison = matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq);
+        // The default dialect takes patterns as the text of an array.
+        if array.as_parameter().is_some() && !is_comparison && !self.is_postgresql() {
+            array = array.cast(DataType::Utf8);
+        }
         // An array of arrays is compared with an array, and its innermost elements with a scalar.
         let is_flattened = 1 < self.depth_of(&array)
-            && !self.catalog.type_of(&value, &self.columns).is_nested()
+            && !self.type_of(&value).is_nested()
             && !matches!(value.kind, Kind::Parameter(_));
         if dimensions(&array) <= 1 || is_flattened {
             expand_literal(&mut array)?;
@@ -177,8 +182,13 @@ impl Binder<'_> {
         }
         // What follows evaluates each operand several times.
         self.copies.count_expr(&array)?;
-        if matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq) {
-            return Ok(Kind::Quantified { op, is_all }.of([value, array]));
+        if is_comparison {
+            // With a parameter, it has the name of a comparison with that.
+            let plain =
+                array.as_parameter().map(|_| value.clone().binary(op.clone(), array.clone()));
+            let name = plain.and_then(|it| self.name_of(&it));
+            let test = Kind::Quantified { op, is_all }.of([value, array]);
+            return Ok(name.into_iter().fold(test, |it, name| Kind::Named(name).of([it])));
         }
         let is_known = array.clone().unary(crate::expr::Unary::IsNotNull);
         let element = self.columns.hidden("element");

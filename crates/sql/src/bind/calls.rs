@@ -339,7 +339,7 @@ impl Binder<'_> {
 
     /// Adds an aggregate or a window function to the query at a level, and returns its column.
     pub(super) fn result_of(&mut self, call: Expr, level: usize) -> Expr {
-        let (data_type, format) = self.full_type(&call);
+        let sql_type = self.type_of(&call);
         let query = &mut self.levels[level - 1];
         let calls = if matches!(call.kind, Kind::Window(_)) {
             &mut query.windows
@@ -350,8 +350,7 @@ impl Binder<'_> {
         {
             return (*id).into();
         }
-        let id = self.columns.add(&format!("{}()", call.function()), data_type, level);
-        self.columns[id].format = format;
+        let id = self.columns.add(&format!("{}()", call.function()), sql_type, level);
         self.columns[id].call = Some(call.clone());
         calls.push((id, call));
         id.into()

@@ -96,17 +96,22 @@ impl Binder<'_> {
         let mut to =
             field_of(name, self.options.dialect, &|name| self.catalog.extension_type(name))?;
         if self.is_postgresql() {
-            if let Some(length) = declared_type(name)?.as_deref().and_then(declared_length) {
+            let declared = declared_type(name)?;
+            if let Some(length) = declared.as_deref().and_then(declared_length) {
                 let length = Expr::integer(length.try_into().expect("it was checked"));
-                return Ok(
-                    Expr::call("left", [value.cast(DataType::Utf8), length]).cast(DataType::Utf8)
-                );
+                value = Expr::call("left", [value.cast(DataType::Utf8), length]);
             }
-            if let Name::Numeric(ExactNumberInfo::None) | Name::Decimal(ExactNumberInfo::None) =
-                name
-            {
-                Arc::make_mut(&mut to).set_name(UNSIZED_NUMERIC);
-            }
+            // The field is named after a type that Arrow lacks, or after a size that was written.
+            let written = match name {
+                Name::Numeric(ExactNumberInfo::None) | Name::Decimal(ExactNumberInfo::None) => {
+                    Some(UNSIZED_NUMERIC.to_owned())
+                }
+                Name::Numeric(_) | Name::Decimal(_) if value.as_parameter().is_none() => {
+                    Some(name.to_string())
+                }
+                _ => declared,
+            };
+            written.into_iter().for_each(|it| Arc::make_mut(&mut to).set_name(it));
         }
         for _ in declared..actual {
             to = Arc::new(Field::new("", DataType::List(as_element(&to)), true));

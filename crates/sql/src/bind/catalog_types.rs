@@ -12,6 +12,7 @@ use super::scope::Scope;
 use crate::columns::Column;
 use crate::expr::{Expr, Kind, SubqueryKind};
 use crate::rel::Computed;
+use crate::sql_type::SqlType;
 
 /// The metadata of a field of [`crate::Catalog::extension_type`] that names `oid` or an alias of it.
 const OID_ALIAS: &str = "pg.oid_alias";
@@ -54,7 +55,7 @@ impl CatalogType {
             _ if is_among(VECTORS) => Self::Vector,
             _ if is_among(FUNCTIONS) => Self::Regproc,
             name if name.ends_with("name") => Self::Name,
-            name if name.ends_with("id") && column.data_type == DataType::Int32 => Self::Oid,
+            name if name.ends_with("id") && column.sql_type == SqlType::INTEGER => Self::Oid,
             _ => return None,
         })
     }
@@ -149,9 +150,11 @@ impl Binder<'_> {
         if let Kind::Binary(BinaryOperator::Eq | BinaryOperator::NotEq) = expr.kind {
             for (own, other) in [(0, 1), (1, 0)] {
                 let value = expr.args[own].take();
-                let other = || self.catalog.type_of(&expr.args[other], &self.columns);
+                let other = || self.type_of(&expr.args[other]);
                 expr.args[own] = match self.catalog_type(&value) {
-                    Some(Regproc) if other().is_integer() => Expr::call("regproc", [value]),
+                    Some(Regproc) if other().is(DataType::is_integer) => {
+                        Expr::call("regproc", [value])
+                    }
                     Some(Vector)
                         if expr.args[1 - own].as_text().is_some_and(|it| !it.starts_with('{')) =>
                     {
@@ -195,13 +198,14 @@ impl Binder<'_> {
         expr
     }
 
-    /// Returns a column of the statement's result. Nothing reads it, so it needs no Arrow type.
+    /// Returns a column of the statement's result. It gets its type once the plan is complete.
     pub(super) fn result_column(&mut self, name: &str, mut value: Expr) -> Computed {
         if self.is_postgresql() {
             self.write_as_name(&mut value);
         }
         let (id, catalog_type) = (self.columns.hidden(name), self.catalog_type(&value));
         self.columns[id].catalog_type = catalog_type;
+        self.columns[id].has_size = self.has_size(&value);
         (id, if catalog_type == Some(CatalogType::Vector) { vector_text(value) } else { value })
     }
 }

@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType, Field, TimeUnit};
 
 use super::Binder;
 use crate::expr::{Expr, Kind, Literal};
+use crate::sql_type::SqlType;
 
 /// `in_dialect(x, 'name')` is `x` in another dialect than its statement's, as a default may be.
 pub const IN_DIALECT: &str = "in_dialect";
@@ -14,7 +15,7 @@ pub const IN_DIALECT: &str = "in_dialect";
 pub(super) const SERIES: &str = "series";
 
 /// Returns a number as an `integer`, a `bigint` or a `numeric`, unless it has too many digits.
-pub(super) fn number(text: &str) -> Option<Literal> {
+pub(crate) fn number(text: &str) -> Option<Literal> {
     if let Ok(integer) =
         text.parse().map(Literal::Int).or_else(|_| text.parse().map(Literal::Integer))
     {
@@ -70,13 +71,8 @@ impl Binder<'_> {
 
     /// Returns the cast for the elements of a series, where the catalog has another type.
     pub(super) fn series_cast(&self, function: &str, args: &[Expr]) -> Option<Kind> {
-        let is_narrow = |arg: &Expr| {
-            !matches!(arg.kind, Kind::Case { .. })
-                && matches!(
-                    self.catalog.type_of(arg, &self.columns),
-                    DataType::Int16 | DataType::Int32
-                )
-        };
+        let is_narrow =
+            |arg: &Expr| self.type_of(arg).is(|it| matches!(it, DataType::Int16 | DataType::Int32));
         let is_integer = || match function {
             "generate_series" => args.iter().all(is_narrow),
             other => other == "generate_subscripts",
@@ -87,9 +83,27 @@ impl Binder<'_> {
         })
     }
 
+    /// Casts the computed bounds of a series to their types, by which its function is chosen.
+    pub(super) fn type_bounds(&self, function: &str, args: &mut [Expr]) {
+        if function != "generate_series" || !self.is_postgresql() {
+            return;
+        }
+        let is_computed =
+            |it: &&mut Expr| !it.args.is_empty() && !matches!(it.kind, Kind::Cast { .. });
+        for bound in args.iter_mut().take(2).filter(is_computed) {
+            match self.type_of(bound) {
+                SqlType::Plain(to @ DataType::Timestamp(..)) => *bound = bound.take().cast(to),
+                SqlType::Plain(DataType::Decimal128(_, scale)) => {
+                    *bound = bound.take().cast(DataType::Decimal128(38, scale));
+                }
+                _ => {}
+            }
+        }
+    }
+
     /// Binds `extract`, which is a `numeric` in PostgreSQL.
     pub(super) fn extract(&self, field: &str, source: Expr) -> Expr {
-        let is_date = self.catalog.type_of(&source, &self.columns) == DataType::Date32;
+        let is_date = self.type_of(&source) == SqlType::Plain(DataType::Date32);
         let part = Expr::call("date_part", [Expr::text(field), source]);
         let places = match field.trim_matches('\'').to_lowercase().trim_end_matches('s') {
             _ if !self.is_postgresql() => return part,
@@ -104,7 +118,7 @@ impl Binder<'_> {
 
     /// Makes a `numeric` of the first term of a recursive query wide enough for those of the step.
     pub(super) fn widen_for_step(&self, first: &mut Expr, step: &Expr) {
-        let types = [&*first, step].map(|it| self.catalog.type_of(it, &self.columns));
+        let types = [&*first, step].map(|it| self.type_of(it).data_type());
         let scale = match types {
             _ if !self.is_postgresql() => return,
             [DataType::Decimal128(_, own), DataType::Decimal128(_, other)]

@@ -7,6 +7,7 @@ use super::arrays::as_array;
 use super::{Binder, literals, parts_of};
 use crate::error::{Result, invalid, refuse, unsupported};
 use crate::expr::{Expr, Kind, SubqueryKind, Unary};
+use crate::sql_type::is_vector;
 
 /// The collations that compare bytes, as all text is compared here.
 const COLLATIONS: [&str; 4] = ["default", "C", "POSIX", "ucs_basic"];
@@ -115,7 +116,7 @@ impl Binder<'_> {
             return self.row_subquery(left, op, query);
         }
         let mut sides = [left, self.expr(right)?];
-        let is_array = |side: &Expr| self.catalog.type_of(side, &self.columns).is_nested();
+        let is_array = |side: &Expr| self.type_of(side).is_nested();
         if sides.iter().any(|it| it.kind == Kind::Unnest)
             && (matches!(
                 op,
@@ -129,7 +130,31 @@ impl Binder<'_> {
         if matches!(op, BinaryOperator::QuestionAnd | BinaryOperator::QuestionPipe) {
             self.flatten(&mut sides[1]);
         }
+        if op == BinaryOperator::Spaceship {
+            return Ok(self.spaceship(sides));
+        }
         Ok(self.on_catalog_types(Kind::Binary(op).of(sides)))
+    }
+
+    /// Binds `<=>`. The parser gives it the precedence of `=`, as it means `IS NOT DISTINCT FROM`.
+    /// Beside a vector it is a distance, and binds more tightly: `1 > a <=> b`.
+    fn spaceship(&self, [mut left, mut right]: [Expr; 2]) -> Expr {
+        use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq, Spaceship};
+        let before = match left.kind {
+            Kind::Binary(Eq | NotEq | Lt | LtEq | Gt | GtEq) => &mut left.args[1],
+            Kind::Between { .. } => &mut left.args[2],
+            _ => &mut left,
+        };
+        let after = match right.kind {
+            Kind::Between { .. } | Kind::InList { .. } => &mut right.args[0],
+            _ => &mut right,
+        };
+        if ![&*before, &*after].into_iter().any(|it| self.type_of(it).is(is_vector)) {
+            return left.binary(Spaceship, right);
+        }
+        *after = before.take().binary(Spaceship, after.take());
+        *before = right;
+        left
     }
 
     fn predicate(&mut self, expr: &Syntax) -> Result<Expr> {
@@ -284,6 +309,13 @@ impl Binder<'_> {
                     // Unlike `substring`, `substr` takes no pattern.
                     Some(_) if *shorthand && args[1].as_text().is_some() => {
                         args[1] = args[1].take().cast(DataType::Int64)
+                    }
+                    Some(_)
+                        if *shorthand
+                            && self.is_postgresql()
+                            && args[1].as_parameter().is_some() =>
+                    {
+                        args[1] = args[1].take().cast(DataType::Int32)
                     }
                     _ => {}
                 }

@@ -152,7 +152,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn scan(&mut self, table: &Table) -> Source {
-        let columns = self.table_columns(&table.schema);
+        let columns = self.table_columns(&table.schema, table.types.iter().cloned());
         let mut scope = Scope::of_table(Vec::new(), columns.clone());
         scope.tables[0]
             .key

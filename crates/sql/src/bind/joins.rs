@@ -185,6 +185,7 @@ impl Binder<'_> {
             if join.kind == JoinKind::Full {
                 merged = self.columns.like(merged);
                 self.columns[merged].qualifier.clear();
+                self.columns[merged].has_size = false;
                 computed.push((merged, Expr::call("coalesce", pair.map(Expr::from))));
             }
             scope.columns.retain(|id| !pair.contains(id));

@@ -51,9 +51,7 @@ impl Binder<'_> {
             Some(text) => text.parse::<u32>().is_err(),
             None => matches!(value.kind, Kind::Parameter(_)),
         };
-        let is_text = |value: &Expr| {
-            value.as_text().is_none() && self.catalog.type_of(value, &self.columns).is_string()
-        };
+        let is_text = |value: &Expr| self.type_of(value).is_text();
         if !self.is_condition {
             look_up_elements(&mut expr, is_name);
         }

@@ -1,6 +1,5 @@
 //! Whole rows as values, as in `to_json(t)`.
 
-use arrow::datatypes::DataType;
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 
 use super::ordering::without_parentheses;
@@ -11,6 +10,7 @@ use crate::columns::Column;
 use crate::error::{Result, invalid, refuse};
 use crate::expr::{Expr, Kind, SubqueryKind};
 use crate::rel::Op;
+use crate::sql_type::SqlType;
 
 impl Binder<'_> {
     /// As [`Self::arguments`], where `t.*` is a field for each column.
@@ -67,10 +67,10 @@ impl Binder<'_> {
 
     /// Returns PostgreSQL's name and the catalog's for each field.
     fn field_names(&self, row: &Expr) -> Vec<(String, String)> {
-        let DataType::Struct(fields) = self.catalog.type_of(row, &self.columns) else {
+        let SqlType::Row(fields) = self.type_of(row) else {
             return Vec::new();
         };
-        let names = fields.iter().map(|it| it.name().clone()).enumerate();
+        let names = fields.iter().map(|it| it.0.clone()).enumerate();
         let is_numbered = names.clone().all(|(nth, name)| name == format!("c{nth}"));
         names
             .map(|(nth, own)| {

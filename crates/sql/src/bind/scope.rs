@@ -175,7 +175,7 @@ impl Binder<'_> {
                 Err(ambiguous) => return Err(ambiguous),
             };
             let fields = &parts[at + 1..];
-            if fields.is_empty() || self.columns[id].data_type.is_nested() {
+            if fields.is_empty() || self.columns[id].sql_type.is_nested() {
                 let field = |value, name| Expr::call("get_field", [value, Expr::text(name)]);
                 return Ok(fields.iter().fold(id.into(), field));
             }

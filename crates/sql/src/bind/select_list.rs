@@ -1,6 +1,6 @@
 //! The select list: `*`, and the names of result columns.
 
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::FieldRef;
 use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
 
 use super::arrays::as_array;
@@ -10,6 +10,7 @@ use super::{Binder, parts_of};
 use crate::columns::{ColumnId, ColumnSet};
 use crate::error::{Error, Result, invalid, refuse, unsupported};
 use crate::expr::{Expr, Kind, Unary};
+use crate::sql_type::SqlType;
 
 /// The most columns of a query: those of four tables. Nested uses of `*` can multiply them.
 const ITEMS_MAX: usize = 4 * alluvium_types::limits::COLUMNS_MAX;
@@ -129,14 +130,14 @@ impl Binder<'_> {
     /// `unnest` of a struct is a column for each field.
     pub(super) fn struct_fields(&self, expr: &Expr) -> Option<Vec<Item>> {
         let (Kind::Unnest, [value]) = (&expr.kind, &expr.args[..]) else { return None };
-        let DataType::Struct(fields) = self.catalog.type_of(value, &self.columns) else {
+        let SqlType::Row(fields) = self.type_of(value) else {
             return None;
         };
         let whole = self.name_of(value)?;
-        let items = fields.iter().map(|field| {
-            let value = Expr::call("get_field", [value.clone(), Expr::text(field.name())]);
-            let item = Item::named(&format!("{whole}.{}", field.name()), value);
-            Item { second_name: Some(field.name().clone()), ..item }
+        let items = fields.into_iter().map(|(field, _)| {
+            let value = Expr::call("get_field", [value.clone(), Expr::text(&field)]);
+            let item = Item::named(&format!("{whole}.{field}"), value);
+            Item { second_name: Some(field), ..item }
         });
         Some(items.collect())
     }

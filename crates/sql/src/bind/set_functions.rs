@@ -14,6 +14,7 @@ use crate::columns::ColumnId;
 use crate::error::{Result, invalid, unsupported};
 use crate::expr::{Call, Expr, Internal, Kind, Order, SortKey};
 use crate::rel::{Computed, Op, Rel};
+use crate::sql_type::SqlType;
 
 /// The name of a column, if it has one of its own, and the function that returns it as an array.
 type ArrayColumn = (Option<&'static str>, &'static str);
@@ -92,6 +93,7 @@ impl Binder<'_> {
     /// Binds a call in an expression.
     pub(super) fn set_call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         self.flatten_for(name, &mut args);
+        self.type_bounds(name, &mut args);
         let clause = self.level().clause;
         args.iter().try_for_each(|arg| self.copies.count_expr(arg))?;
         match (name, clause.allows_sets) {
@@ -143,7 +145,7 @@ impl Binder<'_> {
             // A series alone is streamed, and so may be longer than an array.
             if let ([(id, call)], Op::Unit, false) = (&calls[..], &rel.op, keeps_order)
                 && call.args[0].function() == "generate_series"
-                && self.columns[*id].data_type == DataType::Int64
+                && self.columns[*id].sql_type == SqlType::BIGINT
                 && let Some(series) = self.table_function("generate_series", &call.args[0].args)?
             {
                 *rel = Op::Project(vec![(*id, series.scope.columns[0].into())]).over([series.rel]);
@@ -192,10 +194,11 @@ impl Binder<'_> {
     pub(super) fn function_rows(
         &mut self,
         name: &str,
-        args: Vec<Expr>,
+        mut args: Vec<Expr>,
         has_ordinality: bool,
         alias: Option<&ast::TableAlias>,
     ) -> Result<Source> {
+        self.type_bounds(name, &mut args);
         let table = alias.map_or(name, |it| &it.name.value);
         let streamed = if has_ordinality { None } else { self.table_function(name, &args)? };
         let (is_streamed, to) = (streamed.is_some(), self.series_cast(name, &args));

@@ -9,7 +9,6 @@ use super::query::Output;
 use super::scope::Clause;
 use super::select_list::Item;
 use super::untyped::Role;
-use crate::columns::{Column, ColumnId};
 use crate::error::{Result, invalid, refuse};
 use crate::expr::{Expr, Kind};
 use crate::rel::{Op, Rel};
@@ -67,10 +66,16 @@ impl Binder<'_> {
             self.unify(vec![&mut one.expr, &mut other.expr], Role::Alternative);
         }
         let inputs = [self.operand(left), self.projected(right)];
+        let types = (op == SetOperator::Union).then(|| self.types().of_union(&inputs));
+        let mut types = types.into_iter().flatten();
         for (first, second) in inputs[0].columns().into_iter().zip(inputs[1].columns()) {
-            self.widen(first, &second.into());
             let other = self.columns[second].catalog_type;
-            self.columns[first].catalog_type.take_if(|own| Some(*own) != other);
+            let first = &mut self.columns[first];
+            first.catalog_type.take_if(|own| Some(*own) != other);
+            first.has_size = false;
+            if let Some(common) = types.next() {
+                first.sql_type = common;
+            }
         }
         let is_all = matches!(quantifier, SetQuantifier::All | SetQuantifier::AllByName);
         Ok(self.output_of(match op {
@@ -88,24 +93,6 @@ impl Binder<'_> {
         match below.op == Op::UnionAll && items.eq(below.columns().into_iter().map(Some)) {
             true => side.rel,
             false => self.projected(side),
-        }
-    }
-
-    /// Gives a column the type of another of its values, unless its own is at least as specific.
-    fn widen(&mut self, column: ColumnId, value: &Expr) {
-        let (other, format) = self.full_type(value);
-        let Column { data_type: own, format: common, .. } = &mut self.columns[column];
-        if !other.is_null() {
-            *common = format.filter(|_| own.is_null() || *common == format);
-        }
-        if own.is_null()
-            || (own.is_numeric() && other.is_floating())
-            || (own.is_integer()
-                && (other.is_decimal() || other == arrow::datatypes::DataType::Int64)
-                && self.options.dialect == Dialect::Postgresql)
-            || (own.is_string() && other.is_temporal())
-        {
-            *own = other;
         }
     }
 
@@ -142,13 +129,8 @@ impl Binder<'_> {
             self.unify(rows.iter_mut().map(|row| &mut row[nth]).collect(), Role::Alternative);
             let id = self.column_for(&format!("column{}", nth + 1), &Expr::NULL);
             self.columns[id].catalog_type = catalog_type;
-            let mut cells = rows.iter().map(|row| &row[nth]);
-            // A list may be long, and is mostly of one type.
-            cells.by_ref().take(8).for_each(|cell| self.widen(id, cell));
-            cells
-                .find(|cell| **cell != Expr::NULL)
-                .into_iter()
-                .for_each(|cell| self.widen(id, cell));
+            let cells = Vec::from_iter(rows.iter().map(|row| &row[nth]));
+            self.columns[id].sql_type = self.types().common(&cells);
             columns.push(id);
         }
         if rows.iter().flatten().all(|it| matches!(it.kind, Kind::Literal(_)) || it.is_constant()) {

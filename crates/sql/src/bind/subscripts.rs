@@ -8,21 +8,13 @@ use super::arrays::as_array;
 use crate::error::{Result, unsupported};
 use crate::expr::{Expr, Kind, Literal};
 
-/// Returns the number of dimensions of an array type. A vector is no array.
-fn depth(data_type: &DataType) -> usize {
-    match data_type {
-        DataType::List(element) if element.name() != "vector" => 1 + depth(element.data_type()),
-        _ => 0,
-    }
-}
-
 fn is_positive(index: &Expr) -> bool {
     matches!(index.kind, Kind::Literal(Literal::Int(1..) | Literal::Integer(1..)))
 }
 
 impl Binder<'_> {
     pub(super) fn depth_of(&self, value: &Expr) -> usize {
-        depth(&self.catalog.type_of(value, &self.columns))
+        self.type_of(value).depth()
     }
 
     /// In the PostgreSQL dialect, `unnest` returns the innermost elements of an array.

@@ -87,7 +87,7 @@ impl Binder<'_> {
         let name = is_candidate.then(|| to.to_string().to_lowercase())?;
         let is_name = || match value.as_text() {
             Some(text) => text.parse::<u32>().is_err(),
-            None => is_untyped(value) || self.full_type(value).0.is_string(),
+            None => is_untyped(value) || self.type_of(value).is_text(),
         };
         let function = match name.trim_start_matches("pg_catalog.") {
             "regconfig" if is_name() => "regconfigin",
@@ -148,7 +148,7 @@ impl Binder<'_> {
             expr.args.reverse();
             read_as(expr.args.first_mut(), TsVector);
         }
-        let function = match (types(&expr), self.full_type(&expr.args[0]).1) {
+        let function = match (types(&expr), self.type_of(&expr.args[0]).format()) {
             // With JSON, it would be the operator of a JSON path.
             (_, Some(TextFormat::Json | TextFormat::Jsonb))
             | ([Some(TsQuery), _] | [_, Some(TsVector)], _) => return expr,

@@ -20,32 +20,23 @@ pub(super) enum Role {
     Alternative,
 }
 
-/// Returns the type of a stored array without its field ids.
-fn plain(data_type: &DataType) -> DataType {
-    match data_type {
-        DataType::List(of) => DataType::new_list(plain(of.data_type()), true),
-        other => other.clone(),
-    }
-}
-
 impl Binder<'_> {
     /// Types the literals among the operands of an expression.
-    pub(super) fn type_literals(&self, Expr { kind, args }: &mut Expr) {
+    pub(super) fn type_literals(&self, expr: &mut Expr) {
         use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+        if let Kind::Case { .. } = expr.kind {
+            let (results, tests) = expr.case_operands();
+            self.unify(tests, Role::Compared);
+            return self.unify(results, Role::Alternative);
+        }
+        let Expr { kind, args } = expr;
         match kind {
             Kind::Binary(Eq | NotEq | Lt | LtEq | Gt | GtEq)
             | Kind::IsDistinct { .. }
             | Kind::Between { .. }
             | Kind::InList { .. } => self.unify(args.iter_mut().collect(), Role::Compared),
-            Kind::Case { has_operand } => {
-                let (first, count) = (usize::from(*has_operand), args.len());
-                let (mut tests, mut results) = (Vec::new(), Vec::new());
-                for (nth, arg) in args.iter_mut().enumerate() {
-                    let is_result = nth + 1 == count || (0 < nth && nth % 2 != first);
-                    if is_result { &mut results } else { &mut tests }.push(arg);
-                }
-                self.unify(tests, Role::Compared);
-                self.unify(results, Role::Alternative);
+            Kind::Binary(BinaryOperator::StringConcat) => {
+                self.unify_json(&mut Vec::from_iter(args))
             }
             Kind::Call(call) | Kind::Window(call) => {
                 let values = match (
@@ -71,10 +62,12 @@ impl Binder<'_> {
                 self.unify(values.iter_mut().map(|it| &mut it.args[nth]).collect(), role)
             });
         }
+        self.unify_json(&mut values);
         let (literals, mut others): (Vec<_>, Vec<_>) =
             values.into_iter().partition(|it| it.as_text().is_some());
         others.retain(|it| !literals.is_empty() && **it != Expr::NULL);
-        let types = others.iter().take(SAMPLES_MAX).map(|it| self.full_type(it));
+        let types = others.iter().take(SAMPLES_MAX).map(|it| self.type_of(it));
+        let types = types.map(|it| (it.data_type(), it.format()));
         // Plain text decides for all, and a fraction for integers.
         let widest = types.filter(|it| !it.0.is_null()).max_by_key(|(it, format)| {
             (it.is_string() && format.is_none(), it.is_floating(), !it.is_integer())
@@ -90,11 +83,27 @@ impl Binder<'_> {
         }
     }
 
-    /// Returns the type of a value, and the format of a text.
-    pub(super) fn full_type(&self, value: &Expr) -> (DataType, Option<TextFormat>) {
-        let data_type = self.catalog.type_of(value, &self.columns);
-        let format = data_type.is_string().then(|| self.catalog.format_of(value, &self.columns));
-        (data_type, format.flatten())
+    /// Gives a constant `json` beside a `jsonb` that type, and the reverse. A driver declares a
+    /// parameter as either, whatever the column is.
+    fn unify_json(&self, values: &mut [&mut Expr]) {
+        let is_constant = |it: &Expr| {
+            matches!(
+                it.kind,
+                Kind::Format { to: TextFormat::Json | TextFormat::Jsonb, is_array: false }
+            ) && matches!(it.args[0].kind, Kind::Literal(_) | Kind::Parameter(_))
+        };
+        if !self.is_postgresql() || !values.iter().any(|it| is_constant(it)) {
+            return;
+        }
+        let formats =
+            values.iter().filter_map(|it| Some((!is_constant(it), self.type_of(it).format()?)));
+        let formats = formats.filter(|it| it.1 != TextFormat::Uuid);
+        let Some((_, to)) = formats.max_by_key(|it| (it.0, it.1 == TextFormat::Jsonb)) else {
+            return;
+        };
+        for value in values.iter_mut().filter(|it| is_constant(it)) {
+            value.kind = Kind::Format { to, is_array: false };
+        }
     }
 
     /// In the default dialect, the result stays text.
@@ -111,7 +120,7 @@ impl Binder<'_> {
             DataType::Duration(_) | DataType::Interval(_) => {
                 DataType::Interval(IntervalUnit::MonthDayNano)
             }
-            DataType::List(_) if text.trim_start().starts_with('{') => plain(to),
+            DataType::List(_) if text.trim_start().starts_with('{') => to.clone(),
             _ if role == Role::Alternative && to.is_numeric() => {
                 return self.number_as(text.trim(), to);
             }

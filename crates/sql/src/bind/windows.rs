@@ -4,8 +4,10 @@ use sqlparser::ast::{self, WindowFrameBound, WindowFrameUnits, WindowSpec};
 
 use super::Binder;
 use super::grouping::ORDER_SENSITIVE;
+use crate::columns::Parameter;
 use crate::error::{Result, invalid, refuse};
 use crate::expr::{Call, Expr, Kind, SortKey, Unary};
+use crate::sql_type::SqlType;
 use crate::{Exclusion, markers};
 
 /// Gives a window without `ORDER BY` the order of its input, if that makes no rows peers.
@@ -144,6 +146,26 @@ impl Binder<'_> {
         Ok(WindowSpec { window_frame: window_frame.clone(), ..base })
     }
 
+    /// Makes literals of the offsets of a frame. A parameter that counts rows is a `bigint`.
+    fn bind_offsets(&mut self, frame: &mut ast::WindowFrame) {
+        for bound in frame.end_bound.iter_mut().chain([&mut frame.start_bound]) {
+            let (WindowFrameBound::Preceding(Some(offset))
+            | WindowFrameBound::Following(Some(offset))) = bound
+            else {
+                continue;
+            };
+            if let ast::Expr::Value(written) = &**offset
+                && let Ok(value) = super::literals::value(&written.value, self.options.dialect)
+                && let Some(number) = value.as_parameter()
+                && frame.units != WindowFrameUnits::Range
+            {
+                let parameter = Parameter { sql_type: SqlType::BIGINT, is_cast: false };
+                self.columns.add_parameter(number, parameter);
+            }
+            simplify_offset(offset);
+        }
+    }
+
     /// Adds a window to a call whose arguments and filter are bound, and returns its result.
     pub(super) fn window_call(
         &mut self,
@@ -158,17 +180,7 @@ impl Binder<'_> {
         call.frame = window_frame;
         call.exclusion = order_by.last().and_then(exclusion);
         order_by.pop_if(|_| call.exclusion.is_some());
-        for bound in call
-            .frame
-            .iter_mut()
-            .flat_map(|it| it.end_bound.iter_mut().chain([&mut it.start_bound]))
-        {
-            if let WindowFrameBound::Preceding(Some(offset))
-            | WindowFrameBound::Following(Some(offset)) = bound
-            {
-                simplify_offset(offset);
-            }
-        }
+        call.frame.iter_mut().for_each(|frame| self.bind_offsets(frame));
         let is_shift = ["lag", "lead"].contains(&call.name.as_str());
         if is_shift
             && call.arguments.len() == 3

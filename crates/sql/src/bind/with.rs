@@ -140,11 +140,15 @@ impl Binder<'_> {
             alias.columns.get(nth).map_or(&it.name, |given| &given.name.value).clone()
         });
         let own = Vec::from_iter(
-            names.zip(first.items.iter().map(|it| self.catalog.type_of(&it.expr, &self.columns))),
+            names.zip(first.items.iter().map(|it| self.types().of_value(&it.expr).data_type())),
         );
         self.add_search(&mut first, clauses, &own, &[])?;
         let columns =
             Vec::from_iter(self.projection(first.items.clone()).into_iter().map(|it| it.0));
+        // The step may return any text.
+        for id in &columns {
+            self.columns[*id].sql_type = self.columns[*id].sql_type.clone().implied();
+        }
         let added = columns[own.len()..].to_vec();
         let output = self.named(self.output_of(Op::WorkTable { id, columns }.over([])), alias)?;
         self.ctes.push(Cte { added, ..Cte::new(alias, Some(output)) });
@@ -176,6 +180,7 @@ impl Binder<'_> {
             .zip(&step.items)
             .for_each(|(own, next)| self.widen_for_step(&mut own.expr, &next.expr));
         let terms = [self.projected(first), step_rows];
+        terms[0].columns().into_iter().for_each(|id| self.columns[id].has_size = false);
         Ok(self
             .output_of(Op::Recursive { id, is_all: quantifier == SetQuantifier::All }.over(terms)))
     }

@@ -22,6 +22,7 @@ use crate::columns::ColumnId;
 use crate::error::{Error, Result, malformed};
 use crate::expr::Expr;
 use crate::rel::{Op, Sharing};
+use crate::sql_type::SqlType;
 use crate::statement::{BoundStatement, Effect, Part, Plan, Step, Write};
 
 #[derive(Debug, Clone, Copy)]
@@ -133,7 +134,7 @@ impl Binder<'_> {
             Some(write) => self.write(write)?,
             None => {
                 let output = self.query(&ast::Query { with: None, ..query.as_ref().clone() })?;
-                Part::Query(self.plan(output)?)
+                Part::Query(self.plan(output, &[])?)
             }
         };
         Ok((steps, last))
@@ -151,7 +152,7 @@ impl Binder<'_> {
         } else {
             self.add_cte(cte, is_recursive)?;
             let output = self.take_cte();
-            Part::Query(self.plan(output)?)
+            Part::Query(self.plan(output, &[])?)
         };
         self.ctes.truncate(visible);
         self.write.lock = None;
@@ -188,8 +189,9 @@ impl Binder<'_> {
         Ok(Part::Write(Box::new(write?)))
     }
 
-    fn plan(&mut self, output: Output) -> Result<Plan> {
-        Ok(Plan { rel: self.result(output)?, lock: self.write.lock })
+    /// The first columns of the query are assigned to columns of some types.
+    fn plan(&mut self, output: Output, assigned: &[SqlType]) -> Result<Plan> {
+        Ok(Plan { rel: self.result(output, assigned)?, lock: self.write.lock })
     }
 
     /// Returns the column for a call, if it is that of `merge_action()` where it has a value.

@@ -74,14 +74,14 @@ impl Decorrelator<'_> {
             };
             let (inner, outer) = if one.reads(&own) { (one, other) } else { (other, one) };
             // After an implicit cast, several keys could be equal to one outer value.
-            let [from, to] = [&*inner, outer].map(|it| self.catalog.type_of(it, self.columns));
+            let [from, to] = [&*inner, outer].map(|it| self.type_of(it).data_type());
             let is_exact = (from == to && !from.is_null() && !from.is_nested())
                 || (from.is_integer() && to.is_integer());
             if !is_exact || outer.reads(&own) || !inner.columns().is_subset(&own) {
                 return None;
             }
             keys.push(inner.as_column().unwrap_or_else(|| {
-                let key = self.columns.add("key", from, 0);
+                let key = self.columns.add("key", self.type_of(inner), 0);
                 computed.push((key, std::mem::replace(inner, key.into())));
                 key
             }));

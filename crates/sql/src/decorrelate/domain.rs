@@ -105,7 +105,7 @@ impl Decorrelator<'_> {
         let rows = self.copies.of(source)?.filter(guard).keep(outer.iter().copied());
         let has_exact_equality = outer
             .iter()
-            .map(|id| &self.columns[*id].data_type)
+            .map(|id| self.columns[*id].sql_type.data_type())
             .all(|it| it.is_integer() || it.is_decimal() || it.is_string());
         let rows = if has_exact_equality {
             Op::Distinct.over([rows])

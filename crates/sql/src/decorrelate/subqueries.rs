@@ -173,7 +173,7 @@ impl Decorrelator<'_> {
         };
         let mut operands = std::mem::take(&mut expr.args);
         for operand in operands.iter_mut().filter(|it| it.is_volatile() || it.has_subquery()) {
-            let id = self.columns.add("operand", self.catalog.type_of(operand, self.columns), 0);
+            let id = self.columns.add("operand", self.type_of(operand), 0);
             self.value(operand, rows, &[])?;
             rows.add(Op::Extend, vec![(id, std::mem::replace(operand, id.into()))]);
         }

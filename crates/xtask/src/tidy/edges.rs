@@ -99,7 +99,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("rows", &["stdx", "types"]),
     ("text-search", &[]),
     ("functions", &["stdx", "types", "rows", "text-search"]),
-    ("sql", &["types", "rows"]),
+    ("sql", &["types", "rows", "functions"]),
     ("parquet", &["stdx"]),
     ("materialize", &["stdx", "types", "state-machine", "storage", "rows", "parquet"]),
     ("lance", &["stdx", "types", "storage", "rows", "materialize", "text-search"]),

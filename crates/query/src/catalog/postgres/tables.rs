@@ -17,12 +17,11 @@ use alluvium_types::{ConstraintKind, Generated, Object, Role, UserName};
 use super::definitions::view_definition;
 use super::functions::{OWNER, OWNER_NUMBER};
 use super::relations::{PG_CATALOG_OID, Relation, relations, schemas};
-use super::types::TYPMOD_OFFSET;
 use super::{built_in, constraints, dependent, planned, sequences, server, settings};
 use crate::error::Error;
+use crate::lower::result::modifier;
 use crate::schemas::search_path;
 use crate::scope::QueryScope;
-use crate::vector;
 
 /// The access method that every index is listed with: `pg_am` has none of the others.
 const BTREE_OID: i32 = 403;
@@ -207,7 +206,7 @@ fn attributes(
 ) -> Columns {
     let typmod = |table: &Relation, column: &Field| match dimensions(column.data_type()) {
         depth @ 2.. if is_explicit => -i32::from(depth),
-        _ => modifier(table, column),
+        _ => modifier(column.data_type(), table.length_of(column)).unwrap_or(-1),
     };
     let mut all = Vec::new();
     for relation in relations {
@@ -241,18 +240,6 @@ fn attributes(
 fn dimensions(data_type: &DataType) -> i16 {
     let DataType::List(element) = data_type else { return 0 };
     1 + dimensions(element.data_type())
-}
-
-/// Returns the typmod: a length, a decimal's precision and scale, a vector's dimensions, or -1.
-fn modifier(table: &Relation, column: &Field) -> i32 {
-    if let Some(length) = table.length_of(column) {
-        return length.saturating_add(TYPMOD_OFFSET);
-    }
-    let data_type = column.data_type();
-    let DataType::Decimal128(precision, scale) = data_type else {
-        return vector::dimensions(data_type).map_or(-1, i32::from);
-    };
-    ((i32::from(*precision) << 16) | i32::from(*scale)) + TYPMOD_OFFSET
 }
 
 fn indexes(relations: &[Relation]) -> Columns {

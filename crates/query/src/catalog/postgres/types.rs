@@ -7,11 +7,10 @@ use alluvium_rows::formatted::format_of;
 use alluvium_types::TextFormat;
 
 use super::PG_CATALOG;
+use crate::lower::result::TYPMOD_OFFSET;
 use crate::parse::MAIN;
 use crate::vector;
 
-/// The typmod of a text or decimal type includes the size of PostgreSQL's length header.
-pub(super) const TYPMOD_OFFSET: i32 = 4;
 pub(super) const VECTOR: i32 = vector::OID.cast_signed();
 pub(super) const VECTOR_ARRAY: i32 = vector::ARRAY_OID.cast_signed();
 

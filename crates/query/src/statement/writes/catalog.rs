@@ -3,24 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, FieldRef, Schema as ArrowSchema};
+use arrow::datatypes::{FieldRef, Schema as ArrowSchema};
 use datafusion::sql::sqlparser::ast;
 
 use alluvium_sql::{
-    Catalog, Columns, Definition, Error as BindError, Expr, FunctionKind, Intermediate, Rel, Table,
-    WriteCatalog,
+    Argument, Call, Catalog, Columns, Definition, Error as BindError, Expr, FunctionKind,
+    Intermediate, Rel, Signature, Table, WriteCatalog,
 };
 use alluvium_state_machine::catalog;
-use alluvium_types::{
-    Constraint, Field, FieldId, Generated, Object, Schema, SequenceDefault, TextFormat,
-};
+use alluvium_types::{Constraint, Field, FieldId, Generated, Object, Schema, SequenceDefault};
 
 use crate::error::{Error, unsupported};
 use crate::exec::error_mapping::from_datafusion;
 use crate::lower::SessionCatalog;
 use crate::name_lookup::TableOrView;
 use crate::parse::{Names, precedence};
-use crate::plan::formats::result_columns;
+use crate::plan::columns::result_columns;
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
 use crate::semantics::Typing;
@@ -54,7 +52,7 @@ impl Tables<'_> {
 
     /// Returns how the last columns of a plan are stored. No column of a table has their names.
     fn stored(&self, plan: &Rel, count: usize, columns: &Columns) -> Result<BoundColumns, Error> {
-        let plan = self.session.lowered(plan, columns);
+        let plan = self.session.lowered(plan, columns, false);
         let plan = plan.map_err(|error| from_datafusion(error, &self.scope.stats, 0))?;
         let all = result_columns(&plan, &self.typing);
         let last = all.fields()[all.fields().len() - count..].iter().enumerate();
@@ -152,12 +150,12 @@ impl Catalog for Tables<'_> {
         self.session.extension_type(name)
     }
 
-    fn type_of(&self, expr: &Expr, columns: &Columns) -> DataType {
-        self.session.type_of(expr, columns)
+    fn has_own(&self, function: &str) -> bool {
+        self.session.has_own(function)
     }
 
-    fn format_of(&self, expr: &Expr, columns: &Columns) -> Option<TextFormat> {
-        self.session.format_of(expr, columns)
+    fn signature(&self, call: &Call, arguments: Vec<Argument<'_>>) -> Option<Signature> {
+        self.session.signature(call, arguments)
     }
 
     fn name_of(&self, expr: &Expr, columns: &Columns, level: usize) -> Option<String> {

@@ -1,5 +1,7 @@
 //! `UPDATE` and `DELETE`, and the one plan to which every change of existing rows is bound.
 
+use std::collections::BTreeMap;
+
 use sqlparser::ast::{self, FromTable, UpdateTableFromKind};
 
 use super::assignments::Assigned;
@@ -143,21 +145,27 @@ impl Binder<'_> {
         let number = choice.map_or_else(|| action_number(0), Expr::from);
         let (mut list, mut actions) = (vec![self.result_column("action", number)], Vec::new());
         if bound.iter().any(|it| it.0 != ActionKind::Insert) {
-            for id in old {
-                list.push(self.result_column(&format!("old{}", list.len()), id.into()));
+            for id in &old {
+                list.push(self.result_column(&format!("old{}", list.len()), (*id).into()));
             }
         }
+        let mut types = BTreeMap::new();
         for (nth, (kind, assigned)) in bound.into_iter().enumerate() {
-            let columns = assigned.values.iter().map(|it| it.0.clone()).collect();
-            actions.push(Action { kind, columns });
-            let guard = choice.map(|it| (it, action_number(nth)));
+            let columns = Vec::from_iter(assigned.values.iter().map(|it| it.0.clone()));
+            let (first, guard) = (list.len(), choice.map(|it| (it, action_number(nth))));
             self.add_values(&mut list, &mut rel, assigned, guard)?;
+            for ((id, _), name) in list[first..].iter().zip(&columns) {
+                let column = old.iter().map(|it| &self.columns[*it]).find(|it| it.name == *name);
+                types.extend(column.map(|it| (*id, it.sql_type.clone())));
+            }
+            actions.push(Action { kind, columns });
         }
         for value in captured {
             list.push((self.column_for(&format!("other{}", list.len()), &value), value));
         }
         list.iter_mut().try_for_each(|(_, it)| self.decorrelator().value(it, &mut rel, &[]))?;
-        let plan = Plan { rel: Op::Project(list).over([rel]), lock: self.write.lock };
+        let rel = self.completed(Op::Project(list).over([rel]), types);
+        let plan = Plan { rel, lock: self.write.lock };
         Ok(Changes { plan, actions, is_joined, is_row_by_row })
     }
 

@@ -118,7 +118,8 @@ impl Binder<'_> {
             }
             columns.iter().try_for_each(|it| self.check_assignable(target, it, list.overrides))?;
         }
-        let plan = self.plan(output)?;
+        let types = Vec::from_iter(columns.iter().map(|it| target.type_of(it)));
+        let plan = self.plan(output, &types)?;
         let is_literal =
             is_literal == Some(true) && !plan.rel.any(&mut |it| matches!(it.op, Op::Scan { .. }));
         Ok(NewRows { columns, plan, is_literal })

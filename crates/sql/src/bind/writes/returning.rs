@@ -122,7 +122,7 @@ impl Binder<'_> {
             rel.add(Op::Extend, computed);
             order.push((number.into(), Order::ASCENDING));
         }
-        let mut plan = self.plan(Output { rel, items, order, is_sorted: false })?;
+        let mut plan = self.plan(Output { rel, items, order, is_sorted: false }, &[])?;
         plan.lock.take_if(|_| !has_subquery);
         Ok(Returning { plan, table, has_subquery })
     }

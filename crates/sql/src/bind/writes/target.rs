@@ -8,6 +8,7 @@ use crate::bind::{Binder, parts_of};
 use crate::catalog::{Definition, Table};
 use crate::error::{Error, Result, malformed, unsupported};
 use crate::markers::OVERRIDING;
+use crate::sql_type::SqlType;
 
 pub(super) struct Target {
     pub(super) table: Table,
@@ -44,6 +45,10 @@ impl Target {
             name: word.value.clone(),
             visible: schema.fields().iter().map(|it| (String::new(), it.name().clone())).collect(),
         })
+    }
+
+    pub(super) fn type_of(&self, column: &str) -> SqlType {
+        self.table.types[self.table.schema.index_of(column).expect("it was resolved")].clone()
     }
 
     pub(super) fn assigned_column(&self, name: &ast::ObjectName) -> Result<FieldRef> {

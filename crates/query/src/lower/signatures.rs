@@ -1,0 +1,64 @@
+//! The signatures of DataFusion's functions, by which the binder types their calls.
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::execution::context::SessionState;
+use datafusion::logical_expr::expr::ScalarFunction;
+use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
+use datafusion::logical_expr::{Expr, ExprSchemable as _};
+
+use alluvium_sql::{Argument, Call, Signature, any_vector};
+
+use super::expressions::{Exprs, literal, variable};
+use crate::functions::aggregate::Aggregate;
+use crate::functions::scalar::Unresolved;
+use crate::vector::takes_vectors;
+
+/// Returns whether a session has a function by a name, other than that of the library.
+pub(super) fn has_own(name: &str, state: &SessionState) -> bool {
+    match (state.scalar_functions().get(name), state.aggregate_functions().get(name)) {
+        (Some(it), _) => Unresolved::of(it).is_none_or(|it| it.built_in.is_some()),
+        (_, Some(it)) => Aggregate::unresolved(it).is_none_or(|it| it.built_in.is_some()),
+        _ => !alluvium_functions::is_declared(name),
+    }
+}
+
+impl Exprs<'_> {
+    pub(super) fn signature(&self, call: &Call, arguments: Vec<Argument<'_>>) -> Option<Signature> {
+        let (state, name) = (self.state, call.name.as_str());
+        if !has_own(name, state) {
+            return None;
+        }
+        let args = Vec::from_iter(arguments.into_iter().map(|it| match it {
+            Argument::Constant(value) => literal(value),
+            Argument::Of(data_type) => variable(String::new(), data_type),
+        }));
+        let call = call.without_clauses();
+        let lowered = match state.scalar_functions().contains_key(name) {
+            false if state.window_functions().contains_key(name) => self.window(&call, args),
+            false if state.aggregate_functions().contains_key(name) => self.aggregate(&call, args),
+            _ => self.scalar(&call, args),
+        };
+        let lowered = lowered.ok()?;
+        let (name, parameters) = match &lowered {
+            Expr::ScalarFunction(it) => (it.name(), self.parameters(it)?),
+            Expr::AggregateFunction(it) => (it.func.name(), Vec::new()),
+            _ => (name, Vec::new()),
+        };
+        let result = lowered.get_type(self.schema).ok()?;
+        Some(Signature { name: name.to_owned(), parameters, result })
+    }
+
+    fn parameters(&self, call: &ScalarFunction) -> Option<Vec<DataType>> {
+        if takes_vectors(call, self.schema) {
+            return Some(vec![any_vector(); call.args.len()]);
+        }
+        let function = match Unresolved::of(&call.func) {
+            Some(shared) => shared.built_in.as_ref().unwrap_or(&call.func),
+            None => &call.func,
+        };
+        let fields = call.args.iter().map(|it| Some(it.to_field(self.schema).ok()?.1));
+        let fields =
+            fields_with_udf(&fields.collect::<Option<Vec<_>>>()?, function.as_ref()).ok()?;
+        Some(fields.iter().map(|it| it.data_type().clone()).collect())
+    }
+}

@@ -1,0 +1,142 @@
+//! The parameter types and result columns of a prepared statement. No row is read.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "few statements and types are special")]
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::logical_expr::LogicalPlan;
+
+use alluvium_sql::{Columns, SqlType};
+use alluvium_types::TextFormat;
+
+use super::ddl::DdlAction;
+use super::writes::Work;
+use super::{Change, ParsedChange};
+use crate::error::Error;
+use crate::lower;
+use crate::parse::statement::Statement;
+use crate::plan::bound::BoundQuery;
+use crate::plan::columns::result_columns;
+use crate::plan::{Input, Planner};
+use crate::scope::QueryScope;
+
+/// What a statement takes and gives.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Described {
+    /// The type of each parameter, where the statement tells.
+    pub parameters: Vec<Option<DataType>>,
+    /// The columns of its answer; nothing for a statement that has none.
+    pub columns: Option<SchemaRef>,
+}
+
+impl Described {
+    /// The type of a parameter that is a UUID, which is bound as text. No column has this type.
+    pub const UUID: DataType = DataType::LargeUtf8;
+
+    /// Returns the OID of a result column's type, if that is `"char"`, `oid[]`, `varchar` or `char`.
+    #[must_use]
+    pub fn type_oid(column: &Field) -> Option<u32> {
+        lower::result::type_oid(column)
+    }
+
+    /// Returns PostgreSQL's type modifier of a result column, if the size of its type was declared.
+    #[must_use]
+    pub fn type_modifier(column: &Field) -> Option<i32> {
+        lower::result::type_modifier(column)
+    }
+
+    /// Returns whether a parameter of this type is an `oid[]`.
+    #[must_use]
+    pub fn is_oid_array(parameter: &DataType) -> bool {
+        lower::result::is_oid_array(parameter)
+    }
+}
+
+fn parameter_type(sql_type: &SqlType) -> DataType {
+    match sql_type {
+        SqlType::Array(element) => DataType::new_list(parameter_type(element), true),
+        _ if sql_type.format() == Some(TextFormat::Uuid) => Described::UUID,
+        _ => sql_type.data_type(),
+    }
+}
+
+/// Returns any query of a change. Those of one write have the same parameters.
+fn query_of(change: &Change) -> Option<&Statement> {
+    match change {
+        Change::Insert(new) => Some(&new.rows),
+        Change::Modify(it) => it.query.as_ref().or(it.proposed.as_ref().map(|it| &it.rows)),
+        Change::With(steps) => match &steps.first()?.work {
+            Work::Query(query) => Some(query),
+            Work::Write(change) => query_of(change),
+        },
+        Change::Define(ddl) => ddl.actions.iter().find_map(|action| {
+            let DdlAction::CreateTable(table) = action else { return None };
+            table.rows.as_ref()
+        }),
+        _ => None,
+    }
+}
+
+impl Planner {
+    /// Plans a statement as far as its types are known.
+    pub(crate) async fn describe(
+        &self,
+        sql: &Statement,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> Result<Described, Error> {
+        let count = sql.open_parameters()?;
+        if ParsedChange::extension(sql)?.is_some() {
+            return Ok(Described { parameters: vec![None; count], columns: None });
+        }
+        let explained = Box::pin(self.explained_write(sql, scope, memory_bytes)).await?;
+        let (query, has_result) = match explained {
+            None if sql.is_change() => {
+                let change = self.change(ParsedChange::new(sql)?, scope, memory_bytes);
+                let change = Box::pin(change).await?;
+                (change.result().or(query_of(&change)).cloned(), change.result().is_some())
+            }
+            explained => (explained.or(Some(sql.clone())), true),
+        };
+        let write = query.as_ref().and_then(Statement::bound::<BoundQuery>);
+        let planned = match query.filter(|_| has_result || (0 < count && write.is_none())) {
+            Some(query) => Some(Box::pin(self.plan(&query, scope, memory_bytes)).await?),
+            None => None,
+        };
+        let bound = write.as_ref().map(|it| &it.binding.columns);
+        let bound = bound.or(planned.as_ref().map(|it| &it.bound));
+        let parameters = (1..=count).map(|number| bound?.parameter(number).map(parameter_type));
+        let parameters = parameters.collect();
+        Ok(Described { parameters, columns: planned.filter(|_| has_result).map(|it| it.columns) })
+    }
+
+    /// Plans a statement that returns rows.
+    pub(crate) async fn plan(
+        &self,
+        sql: &Statement,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> Result<Planned, Error> {
+        let input = self.input(sql, scope)?;
+        let (scope, hidden) = match &input {
+            Input::Bound(query) => (query.with_empty_tables(scope), query.lock_columns()),
+            Input::Tree(_) => (Arc::clone(scope), 0),
+        };
+        let (lowered, typing, _) = Box::pin(self.lowered(input, &scope, memory_bytes)).await?;
+        let all = result_columns(&lowered, &typing);
+        let shown = all.fields()[..all.fields().len() - hidden].to_vec();
+        Ok(Planned {
+            columns: Schema::new_with_metadata(shown, all.metadata().clone()).into(),
+            plan: lowered.plan,
+            bound: lowered.bound,
+        })
+    }
+}
+
+/// A plan before typing, and the columns of its result.
+pub(crate) struct Planned {
+    pub(crate) plan: LogicalPlan,
+    pub(super) columns: SchemaRef,
+    bound: Columns,
+}

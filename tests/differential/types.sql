@@ -1,0 +1,38 @@
+-- The types of computed values, and the values that depend on them.
+CREATE TABLE kinds (id int PRIMARY KEY, big bigint, price numeric(6,2), day date, at timestamp, note text, code varchar(7), flag char(1), doc jsonb, u uuid, ids int[])
+INSERT INTO kinds VALUES (1, 100, 2.75, '2025-01-15', '2025-01-01', 'hello', 'a', 'y', '{"n": 9}', '00000000-0000-0000-0000-00000000000a', '{1,2}')
+INSERT INTO kinds VALUES (2, 0, 0.05, '2025-03-08', NULL, NULL, 'b', NULL, '{"n": 10}', NULL, NULL), (3, 0, 1, '2025-05-20', NULL, NULL, NULL, 'n', '{"n": 100}', NULL, '{3}')
+SELECT m::date FROM (SELECT generate_series(date_trunc('month', min(day)), date_trunc('month', max(day)), '1 month') AS m FROM kinds) s
+SELECT count(*), min(h) FROM generate_series(date '2025-03-30' + interval '1 hour', date '2025-03-30' + interval '23 hours', '1 hour') h
+SELECT generate_series(1, CASE WHEN id = 0 THEN 0 ELSE price END)::int AS n FROM kinds
+SELECT extract(second FROM day + interval '1.5 seconds') FROM kinds
+WITH RECURSIVE r(n, rate) AS (SELECT 1, price / 12 FROM kinds UNION ALL SELECT n + 1, rate FROM r WHERE n < 2) SELECT n, round(300000 * rate, 2) FROM r
+SELECT left(note, '2'), round(price, '1'), trunc(price, '1'), repeat('ab', '2') FROM kinds
+SELECT code, flag, code::varchar, note::varchar(2), coalesce(code, 'x'), code || 'x' AS joined FROM kinds
+-- JSON, wherever its values go.
+SELECT jsonb_agg(x ORDER BY id) FROM (SELECT 0 AS id, NULL AS x UNION ALL SELECT id, doc FROM kinds) s
+SELECT to_jsonb(coalesce(array_agg(doc ORDER BY id), '{}')) FROM kinds
+SELECT jsonb_object_agg(k, x) FROM kinds, LATERAL (VALUES ('new', doc), ('old', NULL)) v(k, x) WHERE id = 1
+SELECT to_jsonb(array_prepend(doc, ARRAY[doc])) AS a, to_jsonb(array_cat(ARRAY[doc], ARRAY[doc])) AS b, to_jsonb(ARRAY[doc] || doc) AS c, to_jsonb(doc || ARRAY[doc]) AS d FROM kinds
+SELECT to_jsonb(array_append(ARRAY[doc], doc)) AS a, to_jsonb(array_remove(ARRAY[doc], '1')) AS b, to_jsonb(array_fill(doc, ARRAY[2])) AS c, (ARRAY[doc])[1] AS d FROM kinds
+SELECT e, jsonb_build_array(e), unnest(ARRAY[doc]) FROM kinds, jsonb_array_elements(jsonb_build_array(doc, 1)) e
+SELECT (k).doc, jsonb_build_array((k).doc) FROM kinds k
+WITH RECURSIVE r(n, path) AS (SELECT 1, '[1]'::jsonb UNION ALL SELECT n + 1, path || to_jsonb(n + 1) FROM r WHERE n < 3) SELECT path FROM r
+SELECT id FROM kinds WHERE (doc -> 'n', id) > ('9', 1)
+SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY doc -> 'n') FROM kinds
+SELECT count(*) FROM (SELECT '1.0'::jsonb UNION SELECT '1' UNION SELECT doc FROM kinds) s
+SELECT count(*) FROM (SELECT doc -> 'n' FROM kinds INTERSECT SELECT '9.00'::jsonb) s
+SELECT count(*) FROM (SELECT doc -> 'n' FROM kinds EXCEPT ALL SELECT '9.00'::jsonb) s
+SELECT doc, count(*) FROM kinds GROUP BY doc
+-- A random value is drawn once for a row, where it stands.
+SELECT min(visits), max(visits) FROM (SELECT n % 100, count(*) AS visits FROM generate_series(1, 3000) n GROUP BY 1) v WHERE random() < 0.5
+SELECT min(total) FROM (SELECT count(*) OVER () AS total FROM generate_series(1, 300)) v WHERE random() < 0.5
+SELECT count(*) BETWEEN 100 AND 900 AS is_sample FROM (VALUES (0), (1), (2)) s(site) JOIN generate_series(1, 3000) n ON n % 3 = site AND random() < 0.1
+SELECT arm FROM (SELECT floor(random() * 3)::int AS arm, count(*) FROM generate_series(1, 900) GROUP BY 1) s WHERE arm = 1
+SELECT count(coalesce(nullif(random() < 0.5, true), nullif(n, 0) > 0)) FROM generate_series(1, 300) n
+SELECT count(DISTINCT trunc((random() * 2)::numeric)) FROM generate_series(1, 300)
+SELECT count(DISTINCT gen_random_uuid()) FROM generate_series(1, 300)
+CREATE SEQUENCE kinds_number OWNED BY kinds.id
+SELECT nextval('kinds_number') AS a, coalesce(nullif(nextval('kinds_number'), 0), 0) AS b, trunc(nextval('kinds_number')::numeric) AS c, currval('kinds_number') AS d
+SELECT cardinality(array_agg(DISTINCT (random() * 0)::int ORDER BY (random() * 0)::int)) FROM kinds
+SELECT mode() WITHIN GROUP (ORDER BY x) = '1' AS is_one FROM (VALUES ('1'::jsonb), ('1.0'), ('1'), ('1.0'), ('1'), ('2'), ('2'), ('2')) v(x)
