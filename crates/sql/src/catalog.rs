@@ -48,7 +48,7 @@ pub enum Argument<'a> {
 pub struct Signature {
     /// Its own name, if it is called by another.
     pub name: String,
-    /// The types that the arguments of a scalar function are converted to.
+    /// The types that the arguments of a scalar function are converted to, if one of them has none.
     pub parameters: Vec<DataType>,
     pub result: DataType,
 }

@@ -28,6 +28,7 @@ impl Exprs<'_> {
         if !has_own(name, state) {
             return None;
         }
+        let has_null = arguments.iter().any(|it| matches!(it, Argument::Of(DataType::Null)));
         let args = Vec::from_iter(arguments.into_iter().map(|it| match it {
             Argument::Constant(value) => literal(value),
             Argument::Of(data_type) => variable(String::new(), data_type),
@@ -40,7 +41,11 @@ impl Exprs<'_> {
         };
         let lowered = lowered.ok()?;
         let (name, parameters) = match &lowered {
-            Expr::ScalarFunction(it) => (it.name(), self.parameters(it)?),
+            // The library's function of that name would take the call too.
+            Expr::ScalarFunction(it) if has_null || Unresolved::of(&it.func).is_some() => {
+                (it.name(), self.parameters(it)?)
+            }
+            Expr::ScalarFunction(it) => (it.name(), Vec::new()),
             Expr::AggregateFunction(it) => (it.func.name(), Vec::new()),
             _ => (name, Vec::new()),
         };

@@ -8,10 +8,11 @@ use super::Binder;
 use super::query::Output;
 use super::scope::Clause;
 use super::select_list::Item;
-use super::untyped::Role;
+use super::untyped::{Role, SAMPLES_MAX};
 use crate::error::{Result, invalid, refuse};
 use crate::expr::{Expr, Kind};
 use crate::rel::{Op, Rel};
+use crate::sql_type::SqlType;
 
 pub(super) fn is_by_name(quantifier: SetQuantifier) -> bool {
     matches!(
@@ -129,8 +130,14 @@ impl Binder<'_> {
             self.unify(rows.iter_mut().map(|row| &mut row[nth]).collect(), Role::Alternative);
             let id = self.column_for(&format!("column{}", nth + 1), &Expr::NULL);
             self.columns[id].catalog_type = catalog_type;
-            let cells = Vec::from_iter(rows.iter().map(|row| &row[nth]));
-            self.columns[id].sql_type = self.types().common(&cells);
+            let cells =
+                Vec::from_iter(rows.iter().map(|row| &row[nth]).filter(|it| **it != Expr::NULL));
+            // A list may be long, and is mostly of one type. A kind of text must hold for all.
+            self.columns[id].sql_type =
+                match self.types().common(&cells[..cells.len().min(SAMPLES_MAX)]) {
+                    plain @ SqlType::Plain(_) => plain,
+                    _ => self.types().common(&cells),
+                };
             columns.push(id);
         }
         if rows.iter().flatten().all(|it| matches!(it.kind, Kind::Literal(_)) || it.is_constant()) {

@@ -11,7 +11,7 @@ use super::{Binder, Reading};
 use crate::expr::{Expr, Kind, Literal};
 
 /// How many typed values decide. A list may be long, and is mostly of one type.
-const SAMPLES_MAX: usize = 8;
+pub(super) const SAMPLES_MAX: usize = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
