@@ -1,7 +1,7 @@
 """Compares the PostgreSQL dialect with PostgreSQL: names, types and values.
 
 Each line of dialect.sql, writes.sql and types.sql runs on both, and must succeed or fail on both.
-Each of prepared.sql is only described, with its parameters and the sizes of its columns.
+Each of prepared.sql, except an ALTER, is only described, with its parameters and column sizes.
 """
 
 import argparse
@@ -94,6 +94,10 @@ def main():
                     failures += 1
                     print(f"{zone}: {sql[:200]}\n  expected {theirs}\n  got      {ours}")
             for sql in statements("prepared.sql"):
+                if sql.startswith("ALTER"):
+                    postgres.execute(sql)
+                    alluvium.execute(sql)
+                    continue
                 theirs, ours = (description(it.connection, sql) for it in (postgres, alluvium))
                 if theirs != ours:
                     failures += 1

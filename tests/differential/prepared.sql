@@ -18,3 +18,6 @@ SELECT day FROM kinds UNION SELECT $1
 SELECT * FROM (VALUES (1), ($1)) v
 SELECT doc #> $1, doc ->> $2, note || $3, id || $4 FROM kinds
 SELECT id FROM kinds WHERE note LIKE ANY($1)
+SELECT code FROM kinds WHERE id = $1
+ALTER TABLE kinds ALTER code TYPE varchar(30)
+SELECT code FROM kinds WHERE id = $1

@@ -3,7 +3,7 @@
 //! An entry never becomes wrong: it belongs to one version of the table's columns. Each use
 //! resolves the table's name and checks the privileges first.
 
-use std::hash::{Hash as _, Hasher};
+use std::hash::{Hash, Hasher};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -73,6 +73,13 @@ impl Shape {
         mode: &SqlMode,
     ) -> Self {
         Self::recorded(sql, conditions, (table, mode), true, &[])
+    }
+
+    /// Makes it depend on something further.
+    pub(crate) fn and(self, further: &impl Hash) -> Self {
+        let mut bytes = Recorder(self.0.to_vec());
+        further.hash(&mut bytes);
+        Self(bytes.0.into())
     }
 
     /// The same for all parameter values that are not NULL.

@@ -9,6 +9,9 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{FutureExt as _, stream};
 
+use alluvium_state_machine::catalog::declared_types;
+use alluvium_types::Object;
+
 use super::QueryEngine;
 use crate::cache::shapes::{Shape, without};
 use crate::cancellation::CancelOnDrop;
@@ -37,7 +40,7 @@ impl QueryEngine {
         let filter = filter.filter(|_| scope.allows_indexes())?;
         let dataset = table_of(&filter, scope)?;
         let NamedKey { encoded, conditions } = filter.key(&dataset.schema)?;
-        let (shape, keys) = (Shape::new(sql, &conditions, &dataset, &scope.mode), vec![encoded]);
+        let (shape, keys) = (shape_over(sql, &conditions, &dataset, scope)?, vec![encoded]);
         let plan = match self.row_plans.get(&shape) {
             Some(plan) => Option::clone(&plan),
             None => self.compile((sql, &conditions), shape, &dataset, scope).boxed().await,
@@ -154,7 +157,22 @@ pub(super) fn shape_of(sql: &Statement, scope: &QueryScope) -> Option<Shape> {
     let filter = KeyFilter::of_query(sql)?;
     let table = table_of(&filter, scope)?;
     let conditions = filter.key(&table.schema).map_or_else(Vec::new, |key| key.conditions);
-    Some(Shape::new(sql, &conditions, &table, &scope.mode))
+    shape_over(sql, &conditions, &table, scope)
+}
+
+/// The PostgreSQL dialect describes the lengths of columns, which change without a schema version.
+fn shape_over(
+    sql: &Statement,
+    conditions: &[Range<usize>],
+    table: &DatasetAt,
+    scope: &QueryScope,
+) -> Option<Shape> {
+    let shape = Shape::new(sql, conditions, table, &scope.mode);
+    if !scope.mode.is_postgresql() {
+        return Some(shape);
+    }
+    let (view, table) = (scope.sources.view.as_ref(), Object::Dataset(table.key()));
+    Some(shape.and(&declared_types(view, &table).ok()?))
 }
 
 fn table_of(filter: &KeyFilter, scope: &QueryScope) -> Option<DatasetAt> {
