@@ -15,6 +15,7 @@ use super::writes::Work;
 use super::{Change, ParsedChange};
 use crate::error::Error;
 use crate::lower;
+use crate::parse::parameters::Literal;
 use crate::parse::statement::Statement;
 use crate::plan::bound::BoundQuery;
 use crate::plan::columns::result_columns;
@@ -81,6 +82,39 @@ fn query_of(change: &Change) -> Option<&Statement> {
 impl Planner {
     /// Plans a statement as far as its types are known.
     pub(crate) async fn describe(
+        &self,
+        sql: &Statement,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> Result<Described, Error> {
+        let mut described = Box::pin(self.described(sql, scope, memory_bytes)).await?;
+        let Some(columns) = described.columns.as_mut() else { return Ok(described) };
+        if scope.mode.is_postgresql()
+            || described.parameters.iter().all(Option::is_some)
+            || columns.fields().iter().all(|it| !it.name().contains('$'))
+        {
+            return Ok(described);
+        }
+        // The released name of a column shows a parameter without a type as cast to text.
+        let values = (1..).zip(&described.parameters).map(|(number, inferred)| {
+            let text = || Literal::Parameter { number, sql_type: "VARCHAR".to_owned() };
+            sql.value(number).cloned().or_else(|| inferred.is_none().then(text))
+        });
+        let as_text = sql.with_values(values.collect());
+        // If an expression takes no text, the statement reports that once it has its values.
+        if let Ok(Described { columns: Some(named), .. }) =
+            Box::pin(self.described(&as_text, scope, memory_bytes)).await
+        {
+            let fields = columns.fields().iter().zip(named.fields());
+            let fields = fields.map(|(own, it)| own.as_ref().clone().with_name(it.name()));
+            *columns =
+                Schema::new_with_metadata(Vec::from_iter(fields), columns.metadata().clone())
+                    .into();
+        }
+        Ok(described)
+    }
+
+    async fn described(
         &self,
         sql: &Statement,
         scope: &Arc<QueryScope>,

@@ -1,5 +1,9 @@
 //! The names of result columns.
 
+use std::sync::Arc;
+
+use alluvium_query::QueryRequest;
+
 use crate::lake::{Lake, lines};
 
 /// Checks the names of a query's columns, and its rows.
@@ -42,4 +46,14 @@ async fn columns_of_one_name_are_told_apart() {
 async fn a_column_without_an_alias_also_has_the_name_that_postgres_gives_it() {
     let query = "SELECT sum, \"sum(t.a)\", * FROM (SELECT sum(a) FROM t) q";
     check(query, "sum|sum(t.a)|sum(t.a)", "19|19|19").await;
+}
+
+#[tokio::test]
+async fn a_described_name_shows_an_untyped_parameter_as_text() {
+    let lake = Lake::new();
+    let (pending, rights) = (Arc::default(), QueryRequest::at(lake.at).rights);
+    let described = lake.engine.describe("SELECT length($1), $2 + 1", lake.at, (&pending, &rights));
+    let columns = described.await.expect("it is valid").columns.expect("it has a result");
+    let names = Vec::from_iter(columns.fields().iter().map(|it| it.name().as_str()));
+    assert_eq!(names, ["length(CAST($1 AS Utf8))", "$2 + Int64(1)"]);
 }
