@@ -91,6 +91,9 @@ mod integrity;
 mod holders;
 
 #[cfg(not(simulation))]
+mod indexes;
+
+#[cfg(not(simulation))]
 mod export;
 
 #[cfg(not(simulation))]
@@ -179,12 +182,12 @@ pub use {
     node::lance::Optimized,
     prometheus_client,
     runtime::ollama::Ollama,
+    sql::branches::{BranchDiff, MergeConflict, TableDiff},
     sql::change_feed::{CURSOR_COLUMN, ChangeFeed, Changes},
     sql::execute::Executed,
     sql::held::Hold,
     sql::intake::Intake,
     sql::stream::QueryStream,
-    sql::transaction::merge::{BranchDiff, MergeConflict, TableDiff},
     sql::transaction::returning::Returned,
     sql::transaction::{Isolation, Savepoint, Transaction},
     store::data_dir::RUN_DIRECTORY,

@@ -6,4 +6,4 @@ mod delta_once;
 pub(crate) mod delta_table;
 pub(crate) mod delta_verification;
 pub(crate) mod lance;
-mod pacing;
+pub(crate) mod pacing;

@@ -18,11 +18,11 @@ const PAUSE_FACTOR: u32 = 20;
 const SEAL_AGAIN: Duration = Duration::from_secs(2);
 
 /// Returns the pause after a poll of all tables that took `polled_ns`, not counting writes.
-pub(super) fn pause_after(polled_ns: u64) -> Duration {
+pub(crate) fn pause_after(polled_ns: u64) -> Duration {
     Duration::from_nanos(polled_ns).saturating_mul(PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)
 }
 
-pub(super) fn nanos(duration: Duration) -> u64 {
+pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 

@@ -9,8 +9,8 @@ use alluvium_types::{CatalogFault, MAIN_BRANCH, Rejection, Role};
 use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::node::Node;
+use crate::sql::branches::BranchDiff;
 use crate::sql::change_feed::{ChangeFeed, Changes};
-use crate::sql::transaction::merge::BranchDiff;
 
 impl Node {
     /// Returns a handle that reads and writes the tables of a branch. `main` is the default one.

@@ -13,7 +13,7 @@ use super::columns::{self, VectorColumn};
 use super::profiles::Scope;
 use crate::api::{Caller, Written};
 use crate::error::{Error, SearchFault};
-use crate::runtime::ollama::{Embedder, TEXTS_MAX};
+use crate::search::ollama::{Embedder, TEXTS_MAX};
 
 /// Which text column of an append is embedded, and into which vector column.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

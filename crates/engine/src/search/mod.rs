@@ -6,12 +6,13 @@
 mod columns;
 mod embedding;
 mod models;
+mod ollama;
 mod profiles;
 mod query;
 mod request;
 
-pub use crate::runtime::ollama::LoadedModel;
 pub use embedding::Embed;
+pub use ollama::LoadedModel;
 pub use profiles::{ActiveProfile, ProfileInfo};
 pub use request::{Mode, Search};
 

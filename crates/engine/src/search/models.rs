@@ -4,7 +4,7 @@ use alluvium_types::{ProfileOptions, Role};
 
 use super::Searcher;
 use crate::error::{Error, SearchFault};
-use crate::runtime::ollama::{LoadedModel, Model, is_same_model};
+use crate::search::ollama::{LoadedModel, Model, is_same_model};
 
 impl Searcher {
     pub(crate) async fn loaded_models(&self) -> Result<Vec<LoadedModel>, Error> {

@@ -11,7 +11,7 @@ use super::Searcher;
 use crate::api::{Caller, Written};
 use crate::buckets::admin::BucketAdmin;
 use crate::error::{Error, SearchFault};
-use crate::runtime::ollama::{Model, is_same_model};
+use crate::search::ollama::{Model, is_same_model};
 
 /// A profile's catalog entry.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -80,7 +80,7 @@ impl SqlExecutor {
             }
             CatalogStatement::MergeBranch(name) => (
                 "MERGE BRANCH",
-                Box::pin(self.on_branch(None).merge_branch((caller, reads), &name)).await?,
+                Box::pin(self.on_branch(None).merge_branch(caller, reads, &name)).await?,
             ),
             CatalogStatement::DropBranch(Some(name)) => {
                 let tables = self.tables_of_branch(&name)?;

@@ -1,5 +1,6 @@
 //! SQL: queries, statements that change data, and transactions.
 
+pub(crate) mod branches;
 pub(crate) mod cache_eviction;
 pub(crate) mod change_feed;
 mod clones;

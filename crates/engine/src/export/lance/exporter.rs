@@ -56,29 +56,29 @@ pub(crate) struct Requests {
 
 /// A caller that waits for a job to complete one table, or all.
 #[derive(Debug)]
-pub(super) struct Waiter {
+pub(crate) struct Waiter {
     table: Option<DatasetKey>,
     done: oneshot::Sender<Option<Behind>>,
 }
 
 /// A table that is not up to date.
 #[derive(Debug, Clone)]
-pub(super) struct Behind {
-    pub(super) table: String,
-    pub(super) reason: String,
+pub(crate) struct Behind {
+    pub(crate) table: String,
+    pub(crate) reason: String,
 }
 
 impl Waiter {
-    pub(super) fn awaits(&self, table: DatasetKey) -> bool {
+    pub(crate) fn awaits(&self, table: DatasetKey) -> bool {
         self.table.is_none_or(|own| own == table)
     }
 
     /// Returns the first of `tables` that it waits for.
-    pub(super) fn among<'a, T>(&self, tables: &'a BTreeMap<DatasetKey, T>) -> Option<&'a T> {
+    pub(crate) fn among<'a, T>(&self, tables: &'a BTreeMap<DatasetKey, T>) -> Option<&'a T> {
         tables.iter().find(|(key, _)| self.awaits(**key)).map(|(_, found)| found)
     }
 
-    pub(super) fn answer(self, behind: Option<&Behind>) {
+    pub(crate) fn answer(self, behind: Option<&Behind>) {
         // A caller that has gone needs no response.
         drop(self.done.send(behind.cloned()));
     }
@@ -133,7 +133,7 @@ impl LanceExporter {
     }
 
     /// Submits a waiter to a job, and waits for its answer unless the node stops first.
-    pub(super) async fn wait_for(
+    pub(crate) async fn wait_for(
         &self,
         table: Option<DatasetKey>,
         submit: impl FnOnce(Waiter),
@@ -150,7 +150,7 @@ impl LanceExporter {
     }
 
     /// Returns the failures of `tables` while a job is paused.
-    pub(super) fn paused(
+    pub(crate) fn paused(
         &self,
         job: Job,
         tables: impl Iterator<Item = DatasetKey>,
@@ -162,7 +162,7 @@ impl LanceExporter {
     }
 
     /// Fails every waiter, because the tables cannot be listed.
-    pub(super) fn fail_waiters(&self, waiters: &mut Vec<Waiter>, reason: &str) {
+    pub(crate) fn fail_waiters(&self, waiters: &mut Vec<Waiter>, reason: &str) {
         for waiter in waiters.drain(..) {
             let table = waiter.table.map_or_else(|| "*".to_owned(), |key| self.cx.name_of(key));
             waiter.answer(Some(&Behind { table, reason: reason.to_owned() }));

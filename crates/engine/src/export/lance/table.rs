@@ -224,7 +224,7 @@ impl LanceExporter {
     }
 
     /// Returns the space that a table's twins and index files may still take.
-    pub(super) fn free_bytes(&self, dataset: &DatasetRecord) -> u64 {
+    pub(crate) fn free_bytes(&self, dataset: &DatasetRecord) -> u64 {
         let reserve =
             self.cx.config.segment_bytes.saturating_mul(2).saturating_add(DISK_RESERVE_BYTES);
         match dataset.bucket == DEFAULT_BUCKET {
@@ -250,7 +250,7 @@ impl LanceExporter {
 
     /// For a shared bucket, applies everything that earlier leaders had, and fails unless this node
     /// still leads.
-    pub(super) async fn confirm_writer(&self, dataset: &DatasetRecord) -> Result<(), Error> {
+    pub(crate) async fn confirm_writer(&self, dataset: &DatasetRecord) -> Result<(), Error> {
         if self.cx.is_single_node() || !is_shared(self.cx.view(), &dataset.bucket) {
             return Ok(());
         }

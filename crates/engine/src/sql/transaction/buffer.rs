@@ -180,7 +180,7 @@ impl Transaction {
     }
 }
 
-pub(super) type Batches = BoxStream<'static, Result<RecordBatch, Error>>;
+pub(crate) type Batches = BoxStream<'static, Result<RecordBatch, Error>>;
 
 pub(super) fn filtered(rows: &RecordBatch, wanted: BooleanBuffer) -> Result<RecordBatch, Error> {
     Ok(filter_record_batch(rows, &wanted.into()).map_err(alluvium_rows::Error::from)?)

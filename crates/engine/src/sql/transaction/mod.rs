@@ -383,14 +383,14 @@ mod alter;
 mod arbiters;
 pub(crate) mod autocommit;
 mod backfill;
-mod buffer;
+mod branch;
+pub(super) mod buffer;
 mod commit;
 mod conflict;
 pub(crate) mod define;
 mod drops;
 mod insert;
 mod locks;
-pub(crate) mod merge;
 mod modify;
 pub(crate) mod returning;
 mod rewrite;
@@ -449,7 +449,7 @@ fn count(batches: &[RecordBatch]) -> u64 {
     batches.iter().map(|batch| batch.num_rows() as u64).sum()
 }
 
-fn check_bytes(what: &'static str, value: u64) -> Result<u64, Error> {
+pub(super) fn check_bytes(what: &'static str, value: u64) -> Result<u64, Error> {
     match value <= BYTES_MAX {
         true => Ok(value),
         false => Err(Error::TooLarge { what, value, limit: BYTES_MAX }),

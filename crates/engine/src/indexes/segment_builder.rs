@@ -11,8 +11,8 @@ use alluvium_materialize::lance::index::{
 use alluvium_stdx::Clock;
 use alluvium_types::{IndexOptions, Recall, SearchParams};
 
-use crate::export::lance::index_plan::StoredIndex;
-use crate::export::lance::recall::Queries;
+use crate::indexes::plan::StoredIndex;
+use crate::indexes::recall::Queries;
 
 /// A segment with fewer vectors is exact: quantizers need more to train on.
 pub(super) const APPROXIMATE_VECTORS_MIN: u64 = 512;

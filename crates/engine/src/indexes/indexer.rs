@@ -20,11 +20,11 @@ use tokio::sync::Notify;
 
 use crate::api::Caller;
 use crate::error::{Error, error_chain};
-use crate::export::lance::evaluation;
 use crate::export::lance::exporter::{Behind, LanceExporter, Waiter};
-use crate::export::lance::index_plan::{IndexedTable, Step, StoredIndex};
-use crate::export::lance::segment_builder::SegmentBuilder;
 use crate::export::pacing::{nanos, pause_after};
+use crate::indexes::evaluation;
+use crate::indexes::plan::{IndexedTable, Step, StoredIndex};
+use crate::indexes::segment_builder::SegmentBuilder;
 use crate::job_runner::Job;
 use crate::runtime::tasks::detachable;
 

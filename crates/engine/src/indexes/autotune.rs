@@ -16,10 +16,10 @@ use alluvium_types::{
 };
 
 use crate::error::{Error, error_chain};
-use crate::export::lance::evaluation;
-use crate::export::lance::index_plan::{IndexedTable, StoredIndex};
-use crate::export::lance::indexer::Indexer;
 use crate::export::pacing::nanos;
+use crate::indexes::evaluation;
+use crate::indexes::indexer::Indexer;
+use crate::indexes::plan::{IndexedTable, StoredIndex};
 use crate::job_runner::Job;
 
 /// The trials that one change of a table starts, if its index meets the recall floor.

@@ -22,17 +22,17 @@ use crate::tables::write::key_list::KeyList;
 
 /// What a merge does to the rows of a table of the main branch.
 #[derive(Default)]
-pub(super) struct RowChanges {
+pub(crate) struct RowChanges {
     /// Whether the branch has other rows than the base, even if the main branch has them too.
-    pub(super) is_changed: bool,
+    pub(crate) is_changed: bool,
     /// The keys of the main branch that the result depends on; `None` for the whole table.
-    pub(super) keys_read: Option<KeyList>,
-    pub(super) is_truncated: bool,
+    pub(crate) keys_read: Option<KeyList>,
+    pub(crate) is_truncated: bool,
     /// The keys whose rows are replaced.
-    pub(super) keys: KeyList,
-    pub(super) rows: Spool,
+    pub(crate) keys: KeyList,
+    pub(crate) rows: Spool,
     /// More rows, which have yet to get the defaults of the columns that the other side added.
-    pub(super) incomplete: Spool,
+    pub(crate) incomplete: Spool,
 }
 
 /// The number of some rows and the sum of their hashes.

@@ -14,7 +14,7 @@ use arrow::array::{Array as _, AsArray as _, RecordBatch};
 use arrow::datatypes::{Float32Type, SchemaRef};
 use roaring::RoaringBitmap;
 
-use crate::export::lance::index_plan::StoredIndex;
+use crate::indexes::plan::StoredIndex;
 
 const QUERIES: u32 = 64;
 const NEIGHBORS: usize = 10;

@@ -113,7 +113,7 @@ impl BranchDiff {
     }
 
     /// Fails if there is a conflict.
-    pub(super) fn check(&self, branch: &str) -> Result<(), Error> {
+    pub(crate) fn check(&self, branch: &str) -> Result<(), Error> {
         let count = self.tables.iter().map(|table| table.conflicts).sum();
         let kinds = self.tables.iter().flat_map(|it| {
             let kind = if it.change.starts_with("schema") { "schema" } else { "table" };

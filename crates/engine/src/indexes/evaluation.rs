@@ -15,8 +15,8 @@ use roaring::RoaringBitmap;
 
 use crate::context::Context;
 use crate::error::Error;
-use crate::export::lance::index_plan::StoredIndex;
-use crate::export::lance::recall::{Queries, vectors};
+use crate::indexes::plan::StoredIndex;
+use crate::indexes::recall::{Queries, vectors};
 
 const QUERIES_MAX: usize = 1_000;
 

@@ -31,26 +31,26 @@ use crate::sql::query::SqlExecutor;
 use crate::tables::write::spilling::read_batches;
 
 /// What a merge does to the main branch. It is complete only if the diff has no conflict.
-pub(super) struct Plan {
-    pub(super) diff: BranchDiff,
+pub(crate) struct Plan {
+    pub(crate) diff: BranchDiff,
     /// Holds while the definitions that it was made from are unchanged.
-    pub(super) condition: CatalogChange,
+    pub(crate) condition: CatalogChange,
     /// The tables that it drops.
-    pub(super) dropped: Vec<DatasetKey>,
+    pub(crate) dropped: Vec<DatasetKey>,
     /// The tables whose definitions it changes.
-    pub(super) redefined: Vec<DatasetKey>,
-    pub(super) steps: Vec<Step>,
+    pub(crate) redefined: Vec<DatasetKey>,
+    pub(crate) steps: Vec<Step>,
     /// The main branch after them.
-    pub(super) preview: Arc<Preview>,
-    pub(super) rows: Vec<TableRows>,
+    pub(crate) preview: Arc<Preview>,
+    pub(crate) rows: Vec<TableRows>,
     /// The steps after the deletion of the branch, which frees the names of its indexes.
-    pub(super) last_steps: Vec<Step>,
+    pub(crate) last_steps: Vec<Step>,
 }
 
-pub(super) struct TableRows {
+pub(crate) struct TableRows {
     /// The table after the merge.
-    pub(super) target: Target,
-    pub(super) changes: RowChanges,
+    pub(crate) target: Target,
+    pub(crate) changes: RowChanges,
 }
 
 /// A table of the base.
@@ -87,7 +87,7 @@ pub(super) struct Planner<'a> {
 
 impl Plan {
     /// `executor` must be on the main branch.
-    pub(super) async fn of(
+    pub(crate) async fn of(
         executor: &SqlExecutor,
         branch: &str,
         at: LogIndex,

@@ -9,7 +9,7 @@ use alluvium_materialize::lance::index::{
 use alluvium_state_machine::record::{DatasetRecord, IndexRecord};
 use alluvium_types::{Field, FileId, IndexMethod};
 
-use crate::export::lance::segment_builder::APPROXIMATE_VECTORS_MIN;
+use crate::indexes::segment_builder::APPROXIMATE_VECTORS_MIN;
 
 /// A table with the Lance version that its indexes are built on.
 #[derive(Debug)]
