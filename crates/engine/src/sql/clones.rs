@@ -60,9 +60,6 @@ impl SqlExecutor {
                     self.propose_change(caller, CatalogChange::Materialize { dataset }).await?,
                 )
             }
-            CatalogStatement::DropAndPurge(name) => {
-                ("DROP TABLE", tables.drop_dataset(caller, &name, true).await?)
-            }
             CatalogStatement::Undrop(name) => {
                 ("UNDROP TABLE", tables.undrop(caller, &name, schema_of(&name)).await?)
             }

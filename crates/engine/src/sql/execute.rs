@@ -5,18 +5,13 @@
 
 use std::sync::Arc;
 
-use alluvium_query::{Change, Described, NewTable, NewView, Pending};
+use alluvium_query::{Change, Described, NewView, Pending};
 use alluvium_query::{Statement, StatementTimer};
-use alluvium_state_machine::catalog;
-use alluvium_types::{
-    Command, LogIndex, Maintenance, Outcome, PolicySetting, PutView, PutViewOver, Rejection, Role,
-    SchemaChange,
-};
+use alluvium_types::{Command, LogIndex, Maintenance, Role};
 use futures::future::BoxFuture;
 
-use crate::api::{Caller, RegisterOptions, Written};
-use crate::authentication::secrets::random_bytes;
-use crate::error::{Error, StatementFault};
+use crate::api::{Caller, Written};
+use crate::error::Error;
 use crate::job_runner::Job;
 use crate::sql::query::SqlExecutor;
 use crate::sql::transaction::autocommit::{Analyzed, Request};
@@ -74,19 +69,8 @@ impl SqlExecutor {
         (caller, reads): (&Caller, &mut ReadSet),
         Analyzed { at, change, schemas }: Analyzed,
     ) -> Result<Executed, Error> {
-        let unchanged = |statement| Ok(Executed { statement, index: at, count: 0, rows: None });
         match change {
-            Change::Create(table) => self.create_table(caller, table, Vec::new()).await,
-            Change::CreateWith(table, settings) => self.create_table(caller, table, settings).await,
-            Change::Drop { name: Some(name) } => {
-                let dropped = self.tables.drop_dataset(caller, &name, false).await?;
-                Ok(Executed::of("DROP TABLE", &dropped))
-            }
-            Change::Drop { name: None } => unchanged("DROP TABLE"),
-            Change::Alter { name: Some(name), steps } => {
-                Ok(Executed::of("ALTER TABLE", &self.alter(caller, &name, steps).await?))
-            }
-            Change::Alter { name: None, .. } => unchanged("ALTER TABLE"),
+            Change::Define(ddl) => Box::pin(self.propose_ddl(caller, ddl, at)).await,
             Change::Insert(rows) => {
                 Ok(Executed::of("INSERT", &self.insert_constants(caller, &rows, at).await?))
             }
@@ -96,26 +80,14 @@ impl SqlExecutor {
                 Box::pin(self.execute_catalog((caller, reads), statement, (at, &schemas))).await
             }
             Change::Access(statement) => self.execute_access(caller, statement, at).await,
-            Change::PutView { name, definition, footing, replaces } => {
-                let put =
-                    PutView { name: name.parse()?, definition, hash_key: random_bytes(), replaces };
-                let command = Command::PutViewOver(PutViewOver { footing, put });
-                let index = self.proposer.propose(caller, command, &[]).await?.index;
-                Ok(Executed::of("CREATE VIEW", &Written { index, count: 1 }))
-            }
             Change::RotateKey { name } => {
                 let rotated = self.tables.rotate_view_key(caller, &name).await?;
                 Ok(Executed::of("ALTER VIEW", &rotated))
             }
-            Change::DropView { name: Some(name) } => {
-                let dropped = self.tables.drop_view(caller, &name).await?;
-                Ok(Executed::of("DROP VIEW", &dropped))
+            Change::CreateExtension => {
+                Ok(Executed::of("CREATE EXTENSION", &Written { index: at, count: 0 }))
             }
-            Change::DropView { name: None } => unchanged("DROP VIEW"),
-            Change::CreateExtension => unchanged("CREATE EXTENSION"),
-            Change::Modify(_) | Change::Define(_) | Change::With(_) => {
-                unreachable!("these run as a transaction")
-            }
+            Change::Modify(_) | Change::With(_) => unreachable!("these run as a transaction"),
             Change::Pin { name, is_pinned } => {
                 let statement = if is_pinned { "PIN TABLE" } else { "UNPIN TABLE" };
                 let changed = self.tables.pin_dataset(caller, &name, is_pinned).await?;
@@ -162,66 +134,6 @@ impl SqlExecutor {
             let rights = &self.proposer.who.rights;
             Ok(self.tables.query.describe(sql, at, (&self.pending(), rights)).await?)
         })
-    }
-
-    async fn alter(
-        &self,
-        caller: &Caller,
-        name: &str,
-        steps: Vec<SchemaChange>,
-    ) -> Result<Written, Error> {
-        // `IF EXISTS` finds other columns when the statement is sent again under its number.
-        let is_evolved = |outcome: &Outcome| matches!(outcome, Outcome::Evolved { .. });
-        match self.proposer.first_response(caller, is_evolved).await? {
-            Some(first) => Ok(Written { index: first.index, count: steps.len() as u64 }),
-            None => self.tables.evolve(caller, name, steps).await,
-        }
-    }
-
-    async fn create_table(
-        &self,
-        caller: &Caller,
-        table: NewTable,
-        settings: Vec<PolicySetting>,
-    ) -> Result<Executed, Error> {
-        let NewTable { name, schema, key_columns, if_absent } = table;
-        let key_columns: Vec<&str> = key_columns.iter().map(String::as_str).collect();
-        let options = RegisterOptions::keyed(&key_columns);
-        // The log decides whether it is there: the same columns again would be the same dataset else.
-        let has_condition = caller.expected_index.is_some();
-        let mut caller = caller.clone();
-        caller.expected_index.get_or_insert(LogIndex(0));
-        match self.tables.register(&caller, &name, schema, options, settings).await {
-            Ok(made) => {
-                self.notify_of_key(
-                    &name,
-                    !key_columns.is_empty() && !catalog::enforces_keys(self.cx.view())?,
-                );
-                Ok(Executed { statement: "CREATE TABLE", index: made.index, count: 1, rows: None })
-            }
-            Err(Error::Rejected(
-                Rejection::ExpectedIndex { .. } | Rejection::SchemaConflict { .. },
-            )) if !has_condition => match if_absent {
-                true => Ok(Executed {
-                    statement: "CREATE TABLE",
-                    index: self.cx.applied(),
-                    count: 0,
-                    rows: None,
-                }),
-                false => Err(StatementFault::TableExists { name }.into()),
-            },
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Tells the client of a new table whether its key allows duplicates, as PostgreSQL's never does.
-    pub(crate) fn notify_of_key(&self, table: &str, allows_duplicates: bool) {
-        if let Some(session) = self.session.as_ref().filter(|_| allows_duplicates) {
-            session.notify(format!(
-                "the primary key of table {table:?} is not enforced; use PRIMARY KEY (..) ENFORCED \
-                 to reject duplicates"
-            ));
-        }
     }
 
     pub(crate) fn define_view<'a>(

@@ -4,6 +4,7 @@ pub(crate) mod branches;
 pub(crate) mod cache_eviction;
 pub(crate) mod change_feed;
 mod clones;
+mod ddl;
 pub(crate) mod execute;
 pub(crate) mod held;
 pub(crate) mod history;

@@ -46,7 +46,8 @@ impl Planner {
         }
         let dataset = match self.dataset(&alter.name, scope) {
             Err(Error::TableNotFound { .. }) if alter.if_exists => {
-                return Ok(Change::Alter { name: None, steps: Vec::new() });
+                let actions = vec![DdlAction::Skip];
+                return Ok(Change::Define(Ddl { statement: "ALTER TABLE", actions }));
             }
             found => found?,
         };
@@ -70,9 +71,6 @@ impl Planner {
                     (None, Err(all)) => in_order(&name, all, scope)?,
                 };
             return Ok(Change::Define(Ddl { statement: "ALTER TABLE", actions }));
-        }
-        if properties.is_empty() {
-            return Ok(Change::Alter { name: Some(name), steps });
         }
         let is_added = |column: &String| {
             steps.iter().any(|step| matches!(step, SchemaChange::Add(it) if it.name == *column))

@@ -21,8 +21,6 @@ pub enum CatalogStatement {
     Clone(NewClone),
     /// `ALTER TABLE .. MATERIALIZE`, with the table.
     Materialize(String),
-    /// `DROP TABLE .. PURGE`, with the table.
-    DropAndPurge(String),
     /// `UNDROP TABLE`, with the table.
     Undrop(String),
     /// `PURGE TABLE`, with the table.

@@ -25,6 +25,7 @@ use alluvium_types::{
     DataType, Footing, Redaction, RowFilter, Schema, TEMPORARY_SCHEMA, ViewColumn, ViewDefinition,
 };
 
+use super::ddl::{Ddl, DdlAction};
 use super::{Change, Unqualified, plain_table};
 use crate::condition::condition;
 use crate::error::{Error, invalid, nearest, unsupported};
@@ -211,7 +212,8 @@ impl Planner {
                         }
                     }
                 }
-                Ok(Change::PutView { name, definition, footing, replaces })
+                let actions = vec![DdlAction::PutView { name, definition, footing, replaces }];
+                Ok(Change::Define(Ddl { statement: "CREATE VIEW", actions }))
             }
         }
     }

@@ -1,5 +1,5 @@
-//! DDL that runs as a transaction, and the statements of it that have a grammar of our own: schemas,
-//! renames, comments, `TRUNCATE`, and upkeep that Alluvium does by itself.
+//! The steps of DDL, and the statements of it that have a grammar of our own: schemas, renames,
+//! comments, `TRUNCATE`, and upkeep that Alluvium does by itself.
 
 use crate::parse::statement::Statement;
 
@@ -7,8 +7,9 @@ use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    ColumnChange, Constraint, DatasetKey, DatasetName, Definition, Generated, NewIndex, Object,
-    PolicySetting, Property, Role, SchemaChange, SequenceChange, SequenceOptions,
+    ColumnChange, Constraint, DatasetKey, DatasetName, Definition, Footing, Generated, NewIndex,
+    Object, PolicySetting, Property, Role, SchemaChange, SequenceChange, SequenceOptions,
+    ViewDefinition,
 };
 
 use super::create_clauses::check_permanent;
@@ -54,6 +55,17 @@ pub enum DdlAction {
     Evolve(String, Vec<SchemaChange>),
     /// Gives the rows of a table the defaults of some new columns.
     Backfill(DatasetKey, Vec<String>),
+    /// Creates a view that only selects columns and rows.
+    PutView {
+        /// Its name.
+        name: String,
+        /// What it shows.
+        definition: ViewDefinition,
+        /// What that was checked against.
+        footing: Footing,
+        /// Whether it may replace another one.
+        replaces: bool,
+    },
     /// Changes a definition.
     Define(Definition),
     /// Runs a statement, which is analyzed once the steps before it are done.
@@ -68,6 +80,8 @@ pub enum DdlAction {
     CreateIndex(String, NewIndex),
     /// Sends the client a warning.
     Warn(String),
+    /// Does nothing, because `IF EXISTS` has found no table or view to drop or evolve.
+    Skip,
 }
 
 /// A change of a table that its rows may have to be converted for.
@@ -135,17 +149,10 @@ impl From<NewTable> for TableDefinition {
 }
 
 impl TableDefinition {
-    /// Returns the simplest change that creates it.
+    /// Returns the change that creates it.
     pub(super) fn into_change(self) -> Change {
-        let is_plain = self.properties.is_empty() && self.then.is_empty() && !self.ends_at_commit;
-        if self.rows.is_some() || self.bucket.is_some() || !is_plain {
-            let statement = if self.rows.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
-            return Change::Define(Ddl { statement, actions: vec![DdlAction::CreateTable(self)] });
-        }
-        match self.settings.is_empty() {
-            true => Change::Create(self.table),
-            false => Change::CreateWith(self.table, self.settings),
-        }
+        let statement = if self.rows.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
+        Change::Define(Ddl { statement, actions: vec![DdlAction::CreateTable(self)] })
     }
 }
 

@@ -5,7 +5,6 @@ use datafusion::sql::sqlparser::ast::ObjectName;
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetName, Definition, Object};
 
-use super::clones::CatalogStatement;
 use super::ddl::{Ddl, DdlAction};
 use super::{Change, constraints, relation_of};
 use crate::error::{Error, invalid};
@@ -45,17 +44,15 @@ pub(super) fn objects(
     }
     let mut actions = actions(&found, options, scope)?;
     let statement = if options.is_view { "DROP VIEW" } else { "DROP TABLE" };
-    if 1 < actions.len() {
-        return Ok(Change::Define(Ddl { statement, actions }));
+    if actions.len() <= 1 {
+        // Views have no history, so the name may be of another kind of object by now.
+        actions = vec![match found.pop() {
+            Some(name) if options.is_view => DdlAction::Define(Definition::DropView(name)),
+            Some(name) => DdlAction::DropTable { name: name.to_string(), purges: options.purge },
+            None => DdlAction::Skip,
+        }];
     }
-    let name = actions.pop().and(found.first().map(DatasetName::to_string));
-    Ok(match name {
-        Some(name) if options.purge && !options.is_view => {
-            Change::Catalog(CatalogStatement::DropAndPurge(name))
-        }
-        name if options.is_view => Change::DropView { name },
-        name => Change::Drop { name },
-    })
+    Ok(Change::Define(Ddl { statement, actions }))
 }
 
 /// Returns the drops of tables and views, each after those of the views that read it, and of the

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, ObjectType, Statement as SqlStatement};
 
-use alluvium_types::{Footing, Object, PolicySetting, SchemaChange, ViewDefinition};
+use alluvium_types::{Object, PolicySetting};
 
 use crate::error::{Error, nearest, unsupported};
 use crate::name_lookup::{object, table_not_found};
@@ -73,38 +73,8 @@ pub(crate) use target::{Unqualified, plain_table};
 /// A statement that changes something. Names are as the catalog spells them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// `CREATE TABLE`.
-    Create(NewTable),
-    /// `DROP TABLE`.
-    Drop {
-        /// The dataset; nothing when there is none, and the statement allows for that.
-        name: Option<String>,
-    },
-    /// `ALTER TABLE`.
-    Alter {
-        /// The dataset; nothing as with `DROP TABLE`.
-        name: Option<String>,
-        /// What becomes of its columns.
-        steps: Vec<SchemaChange>,
-    },
     /// `INSERT`.
     Insert(NewRows),
-    /// `CREATE VIEW`.
-    PutView {
-        /// Its name.
-        name: String,
-        /// What it shows.
-        definition: ViewDefinition,
-        /// What that was checked against.
-        footing: Footing,
-        /// Whether it may take the place of another one.
-        replaces: bool,
-    },
-    /// `DROP VIEW`.
-    DropView {
-        /// The view; nothing when there is none, and the statement allows for that.
-        name: Option<String>,
-    },
     /// `CREATE USER`, `GRANT`, and whatever else is about users.
     Access(AccessStatement),
     /// `ALTER VIEW .. ROTATE KEY`.
@@ -135,8 +105,6 @@ pub enum Change {
     },
     /// `CREATE EXTENSION vector`, which does nothing: the type is built in.
     CreateExtension,
-    /// `CREATE TABLE .. WITH`, and its settings.
-    CreateWith(NewTable, Vec<PolicySetting>),
     /// `CREATE INDEX`, `ALTER INDEX` and `DROP INDEX`.
     Index(IndexStatement),
     /// `CREATE TAG`, `DROP TAG` and `RESTORE TABLE`.
@@ -145,7 +113,7 @@ pub enum Change {
     Catalog(CatalogStatement),
     /// `UPDATE`, `DELETE`, `MERGE`, and the forms of `ON CONFLICT` that are not upserts.
     Modify(Box<Modification>),
-    /// DDL that runs as a transaction.
+    /// DDL, as its steps.
     Define(Ddl),
     /// A statement with writes in its `WITH` clause. The last step has its result.
     With(Vec<Step>),

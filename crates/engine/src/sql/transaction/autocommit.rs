@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_query::{
-    CatalogStatement, Change, IndexStatement, KeyUpdate, LiteralInsert, Statement,
-};
+use alluvium_query::{Change, IndexStatement, KeyUpdate, LiteralInsert, Statement};
 use alluvium_state_machine::predicate_hash;
 use alluvium_types::limits::UNCHANGED_KEYS_MAX;
 use alluvium_types::{DatasetKey, DefinitionFault, LogIndex, Outcome, Rejection};
@@ -14,6 +12,7 @@ use super::Isolation;
 use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::sessions::sequence_conflict;
+use crate::sql::ddl::is_one_command;
 use crate::sql::execute::Executed;
 use crate::sql::intake::is_temporary;
 use crate::sql::query::SqlExecutor;
@@ -63,24 +62,13 @@ impl Analyzed {
     /// Returns whether one command cannot express the statement.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others are single commands")]
     pub(crate) fn needs_transaction(&self, caller: &Caller) -> bool {
-        let is_in_schema = |name: &str| {
-            caller.expected_index.is_none()
-                && name.split_once('.').is_some_and(|it| self.schemas.contains(it.0))
-        };
         match &self.change {
-            Change::Modify(_) | Change::Define(_) | Change::With(_) => true,
+            Change::Modify(_) | Change::With(_) => true,
+            Change::Define(ddl) => !is_one_command(ddl, &self.schemas, caller),
             Change::Insert(new) => {
                 !new.is_literal || new.returning.is_some() || is_temporary(&new.name)
             }
-            Change::Create(table) | Change::CreateWith(table, _) => {
-                is_temporary(&table.name) || is_in_schema(&table.name)
-            }
-            Change::PutView { name, .. } => is_in_schema(name),
-            Change::Drop { name: Some(name) }
-            | Change::DropView { name: Some(name) }
-            | Change::Alter { name: Some(name), .. }
-            | Change::Catalog(CatalogStatement::DropAndPurge(name))
-            | Change::Index(IndexStatement::Create { table: name, .. }) => is_temporary(name),
+            Change::Index(IndexStatement::Create { table, .. }) => is_temporary(table),
             _ => false,
         }
     }
@@ -233,7 +221,6 @@ impl SqlExecutor {
             Change::Insert(_) => ("INSERT", None),
             Change::Modify(change) => (change.statement, change.predicate.as_ref()),
             Change::Define(ddl) => (ddl.statement, None),
-            Change::PutView { .. } => ("CREATE VIEW", None),
             _ => ("CREATE TABLE", None),
         };
         let count = match (first.response.outcome, changed_table(change), predicate) {

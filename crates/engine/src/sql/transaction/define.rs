@@ -4,9 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_query::{
-    CatalogStatement, Change, DdlAction, IndexStatement, NewTable, Statement, TableDefinition,
-};
+use alluvium_query::{Change, DdlAction, IndexStatement, NewTable, Statement, TableDefinition};
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{
     CatalogChange, DatasetId, DatasetKey, DatasetName, Definition, Drop, Evolve, Incarnation,
@@ -120,35 +118,8 @@ impl Transaction {
     /// Runs a statement that is not DML. Returns its command tag and its count.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others take effect by themselves")]
     pub(super) async fn define(&mut self, change: Change) -> Result<(&'static str, u64), Error> {
-        let create = |table: NewTable, settings| {
-            let mut table = TableDefinition::from(table);
-            table.settings = settings;
-            ("CREATE TABLE", vec![DdlAction::CreateTable(table)])
-        };
-        let dropping = |name: Option<String>, purges| {
-            ("DROP TABLE", Vec::from_iter(name.map(|name| DdlAction::DropTable { name, purges })))
-        };
         let (statement, actions) = match change {
             Change::Define(ddl) => (ddl.statement, ddl.actions),
-            Change::Create(table) => create(table, Vec::new()),
-            Change::CreateWith(table, settings) => create(table, settings),
-            Change::Drop { name } => dropping(name, false),
-            Change::Catalog(CatalogStatement::DropAndPurge(name)) => dropping(Some(name), true),
-            Change::Alter { name, steps } => {
-                ("ALTER TABLE", Vec::from_iter(name.map(|name| DdlAction::Evolve(name, steps))))
-            }
-            Change::PutView { name, definition, replaces, .. } => {
-                let put =
-                    PutView { name: name.parse()?, definition, hash_key: random_bytes(), replaces };
-                ("CREATE VIEW", vec![DdlAction::Define(Definition::PutView(put))])
-            }
-            Change::DropView { name } => {
-                let name = name.map(|name| name.parse()).transpose()?;
-                (
-                    "DROP VIEW",
-                    Vec::from_iter(name.map(|it| DdlAction::Define(Definition::DropView(it)))),
-                )
-            }
             Change::CreateExtension => ("CREATE EXTENSION", Vec::new()),
             Change::Index(IndexStatement::Create { table, index }) => {
                 ("CREATE INDEX", vec![DdlAction::CreateIndex(table, index)])
@@ -202,6 +173,11 @@ impl Transaction {
             DdlAction::Backfill(dataset, columns) => {
                 Box::pin(self.backfill(dataset, &columns)).await?
             }
+            DdlAction::PutView { name, definition, replaces, .. } => {
+                let put =
+                    PutView { name: name.parse()?, definition, hash_key: random_bytes(), replaces };
+                self.change_definition(Definition::PutView(put)).await?;
+            }
             DdlAction::Define(definition) => self.change_definition(definition).await?,
             DdlAction::Run(statement) => {
                 let seen = (&self.pending, &self.executor.proposer.who.rights);
@@ -231,6 +207,7 @@ impl Transaction {
                 self.executor.session.iter().for_each(|session| session.warn(warning.clone()));
                 return Ok(0);
             }
+            DdlAction::Skip => return Ok(0),
         }
         Ok(1)
     }
