@@ -10,8 +10,8 @@ use alluvium_state_machine::record::UserRecord;
 use alluvium_stdx::durable;
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
-    AccessChange, Command, DatasetName, LogIndex, Object, Outcome, Rejection, Role, Secret,
-    SecretName, UserName,
+    AccessChange, Command, DatasetName, LogIndex, Object, Rejection, Role, Secret, SecretName,
+    UserName,
 };
 
 use crate::api::{Caller, Written};
@@ -21,6 +21,7 @@ use crate::authentication::secrets::{draw_secret, token_of, token_parts};
 use crate::context::Context;
 use crate::error::Error;
 use crate::log::proposer::Proposer;
+use crate::log::replay::Operation;
 use crate::privileges::Identity;
 
 /// The first administrator.
@@ -155,10 +156,9 @@ impl UserAdmin {
         caller: &Caller,
         request: AccessRequest,
     ) -> Result<Written, Error> {
-        // What a name stood for when a number was answered may be gone.
-        let is_change = |outcome: &Outcome| matches!(outcome, Outcome::AccessChanged);
-        if let Some(first) = self.proposer.first_response(caller, is_change).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        // In a retry, the objects that the request names may be gone.
+        if let Some(first) = self.proposer.replay(caller, Operation::ChangeAccess).await? {
+            return Ok(first);
         }
         self.proposer.who.check_role(Role::Admin)?;
         self.proposer.linearizable().await?;

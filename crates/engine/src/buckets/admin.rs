@@ -13,7 +13,7 @@ use alluvium_state_machine::catalog;
 use alluvium_storage::place::directory;
 use alluvium_storage::{Bucket, Copies, DurableLocal};
 use alluvium_types::{
-    BucketChange, BucketName, BucketPlace, Command, LogIndex, Outcome, Rejection, Role, bucket_of,
+    BucketChange, BucketName, BucketPlace, Command, LogIndex, Rejection, Role, bucket_of,
 };
 use futures::future;
 
@@ -22,6 +22,7 @@ use crate::context::Context;
 use crate::error::{Error, PlaceFault, error_chain};
 use crate::files::inventory::FileInventory;
 use crate::log::proposer::Proposer;
+use crate::log::replay::Operation;
 use crate::runtime::blocking::blocking;
 use crate::store::bucket_registry::{is_in_memory, opening_of, within};
 
@@ -58,9 +59,8 @@ impl BucketAdmin {
         caller: &Caller,
         name: Option<&str>,
     ) -> Result<Written, Error> {
-        let is_change = |outcome: &Outcome| matches!(outcome, Outcome::BucketsChanged);
-        if let Some(first) = self.proposer.first_response(caller, is_change).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::ChangeBuckets).await? {
+            return Ok(first);
         }
         self.proposer.who.check_role(Role::Admin)?;
         let name: Option<BucketName> = name.map(str::parse).transpose()?;
@@ -86,8 +86,8 @@ impl BucketAdmin {
         place: BucketPlace,
         replaces: bool,
     ) -> Result<Written, Error> {
-        if let Some(first) = self.proposer.first_response(caller, is_change).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::ChangeBuckets).await? {
+            return Ok(first);
         }
         self.proposer.who.check_role(Role::Admin)?;
         let name: BucketName = name.parse()?;
@@ -157,8 +157,8 @@ impl BucketAdmin {
     }
 
     pub(crate) async fn drop_bucket(&self, caller: &Caller, name: &str) -> Result<Written, Error> {
-        if let Some(first) = self.proposer.first_response(caller, is_change).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::ChangeBuckets).await? {
+            return Ok(first);
         }
         if name == DEFAULT_BUCKET {
             return Err(Error::OwnBucket);
@@ -250,8 +250,4 @@ fn as_place_fault(error: Error) -> Error {
 fn is_foreign(error: &Error) -> bool {
     let Error::Storage(source) = error else { return false };
     matches!(**source, alluvium_storage::Error::WrongBucket { .. })
-}
-
-fn is_change(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::BucketsChanged)
 }

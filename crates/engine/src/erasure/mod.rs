@@ -34,7 +34,7 @@ mod unrecorded_merges;
 use std::sync::Arc;
 
 use alluvium_query::QueryEngine;
-use alluvium_types::{Command, ErasureChange, LogIndex, Outcome, Rejection, Role};
+use alluvium_types::{Command, ErasureChange, LogIndex, Rejection, Role};
 
 use crate::api::Caller;
 use crate::context::Context;
@@ -46,6 +46,7 @@ use crate::files::inventory::FileInventory;
 use crate::indexes::indexer::Indexer;
 use crate::job_runner::JobRunner;
 use crate::log::proposer::Proposer;
+use crate::log::replay::Operation;
 use crate::maintenance::log_truncation::LogTruncator;
 use crate::sql::held::HeldResults;
 use crate::tables::types::TombstoneKeys;
@@ -86,8 +87,7 @@ impl Eraser {
         keys: TombstoneKeys,
     ) -> Result<Erasure, Error> {
         self.proposer.who.check_role(Role::Admin)?;
-        let is_erasure = |outcome: &Outcome| matches!(outcome, Outcome::Tombstoned { .. });
-        if let Some(first) = self.proposer.first_response(caller, is_erasure).await? {
+        if let Some(first) = self.proposer.replay(caller, Operation::Erase).await? {
             return self.receipt(first.index).await;
         }
         let mut attempts = 1;

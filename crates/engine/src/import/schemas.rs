@@ -6,7 +6,7 @@ use alluvium_import::{Dialect, Listed, Selection};
 use alluvium_state_machine::catalog::{self, PUBLIC_SCHEMA};
 use alluvium_types::limits::CONNECTORS_MAX;
 use alluvium_types::{
-    DatasetName, Definition, FollowChange, LogIndex, Outcome, Role, SchemaConnector, Step,
+    DatasetName, Definition, FollowChange, LogIndex, Role, SchemaConnector, Step,
 };
 use glob::Pattern;
 
@@ -14,6 +14,7 @@ use super::sources::SourceKey;
 use super::{FollowedSchema, Import, Imported, Importer, SchemaImport, invalid};
 use crate::api::Caller;
 use crate::error::{Error, error_chain};
+use crate::log::replay::Operation;
 use crate::tables::appender::loader::LoadMode;
 
 /// The problems that a message names.
@@ -65,9 +66,7 @@ impl Importer {
                 None,
             ));
         }
-        if let Some(first) =
-            proposer.first_response(caller, |it| matches!(it, Outcome::Committed { .. })).await?
-        {
+        if let Some(first) = proposer.replay(caller, Operation::Commit).await? {
             return Ok(FollowedSchema { index: first.index, tables: Vec::new() });
         }
         proposer.linearizable().await?;

@@ -12,7 +12,7 @@ use futures::{StreamExt as _, stream};
 use super::{Import, Imported, Importer, invalid};
 use crate::api::{Caller, RegisterOptions};
 use crate::error::{Error, error_chain};
-use crate::log::sessions::sequence_conflict;
+use crate::log::replay::sequence_conflict;
 use crate::tables::appender::loader::{LoadMode, Loaded, Loader};
 
 /// Batches that are read while earlier ones wait for the log.

@@ -16,8 +16,8 @@ impl Proposer {
     /// Refuses rows that nobody could read: those of a dataset that has lost some, and of an upload that may have.
     pub(crate) fn check_readable(&self, caller: &Caller, command: &Command) -> Result<(), Error> {
         let Some(&last) = self.cx.raft.lost_entries().last() else { return Ok(()) };
-        // A number that was answered is answered so again, and adds no rows.
-        if self.recorded_here(caller)?.is_some() {
+        // A retry gets its first result, and adds no rows.
+        if self.is_recorded(caller)? {
             return Ok(());
         }
         // At once: the parts of an upload that is refused at its end would keep the log long until they expire.

@@ -49,7 +49,7 @@ impl Proposer {
             if let Some((found, current)) = before.zip(version()?)
                 && found != current
                 && deleted.is_none()
-                && self.recorded_here(caller)?.is_none()
+                && !self.is_recorded(caller)?
             {
                 return Err(Error::Rejected(Rejection::SchemaVersion { found, current }));
             }

@@ -13,6 +13,7 @@ use super::columns::{self, VectorColumn};
 use super::profiles::Scope;
 use crate::api::{Caller, Written};
 use crate::error::{Error, SearchFault};
+use crate::log::replay::Operation;
 use crate::search::ollama::{Embedder, TEXTS_MAX};
 
 /// Which text column of an append is embedded, and into which vector column.
@@ -118,7 +119,7 @@ impl Searcher {
         batches: Vec<RecordBatch>,
     ) -> Result<Written, Error> {
         // A model need not return the same bits twice, and other bytes would be a sequence conflict.
-        if let Some(first) = self.executor.tables.written_before(caller).await? {
+        if let Some(first) = self.executor.proposer.replay(caller, Operation::AddRows).await? {
             return Ok(first);
         }
         let (schema, scope) = self.writable(table, embed.model.as_deref()).await?;

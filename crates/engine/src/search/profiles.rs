@@ -3,7 +3,7 @@
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::ProfileRecord;
 use alluvium_types::{
-    Command, DatasetName, LogIndex, Maintenance, Outcome, Profile, ProfileChange, ProfileFault,
+    Command, DatasetName, LogIndex, Maintenance, Profile, ProfileChange, ProfileFault,
     ProfileOptions, Rejection, Role,
 };
 
@@ -11,6 +11,7 @@ use super::Searcher;
 use crate::api::{Caller, Written};
 use crate::buckets::admin::BucketAdmin;
 use crate::error::{Error, SearchFault};
+use crate::log::replay::Operation;
 use crate::search::ollama::{Model, is_same_model};
 
 /// A profile's catalog entry.
@@ -176,7 +177,7 @@ impl Searcher {
     ) -> Result<ActiveProfile, Error> {
         self.executor.proposer.who.check_role(Role::Admin)?;
         let change = ProfileChange::Activate { name: name.to_owned() };
-        if self.executor.proposer.recorded(caller).await?.is_some() {
+        if self.executor.proposer.is_retry(caller).await? {
             // A retry gets its first response from the log, and must not swap models again.
             return self.report(self.propose(caller, change).await?.index).await;
         }
@@ -225,8 +226,7 @@ impl Searcher {
         name: Option<&str>,
     ) -> Result<ActiveProfile, Error> {
         let index = self.read_as(Role::Admin).await?;
-        let is_maintained = |outcome: &Outcome| matches!(outcome, Outcome::Maintained);
-        if let Some(first) = self.executor.proposer.first_response(caller, is_maintained).await? {
+        if let Some(first) = self.executor.proposer.replay(caller, Operation::Maintain).await? {
             return self.report(first.index).await;
         }
         let active = self.active()?;

@@ -9,13 +9,14 @@ use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{OnBranch, catalog};
 use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{
-    CatalogChange, DatasetId, DatasetKey, DatasetName, Definition, Incarnation, LogIndex, Outcome,
+    CatalogChange, DatasetId, DatasetKey, DatasetName, Definition, Incarnation, LogIndex,
     Rejection, Role, Step,
 };
 use futures::StreamExt as _;
 
 use crate::api::{Caller, SqlOptions, Written};
 use crate::error::{Error, StatementFault};
+use crate::log::replay::Operation;
 use crate::log::targets::Target;
 use crate::sql::execute::Executed;
 use crate::sql::query::SqlExecutor;
@@ -111,11 +112,8 @@ impl SqlExecutor {
         new: &NewClone,
         condition: Option<Step>,
     ) -> Result<Written, Error> {
-        let is_clone = |outcome: &Outcome| {
-            matches!(outcome, Outcome::Registered { .. } | Outcome::Committed { .. })
-        };
-        if let Some(first) = self.proposer.first_response(caller, is_clone).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::CloneOrUndrop).await? {
+            return Ok(first);
         }
         match self.propose_clone(caller, new, condition).await {
             Ok(index) => Ok(Written { index, count: 1 }),

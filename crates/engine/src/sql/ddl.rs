@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 use alluvium_query::{Ddl, DdlAction, NewTable, TableDefinition};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    Command, Definition, LogIndex, Outcome, PutView, PutViewOver, Rejection, Role, SchemaChange,
+    Command, Definition, LogIndex, PutView, PutViewOver, Rejection, Role, SchemaChange,
 };
 
 use crate::api::{Caller, RegisterOptions, Written};
 use crate::authentication::secrets::random_bytes;
 use crate::error::{Error, StatementFault};
+use crate::log::replay::Operation;
 use crate::sql::execute::Executed;
 use crate::sql::intake::is_temporary;
 use crate::sql::query::SqlExecutor;
@@ -92,8 +93,7 @@ impl SqlExecutor {
         changes: Vec<SchemaChange>,
     ) -> Result<Written, Error> {
         // In a retry, `IF EXISTS` finds other columns.
-        let is_evolved = |outcome: &Outcome| matches!(outcome, Outcome::Evolved { .. });
-        match self.proposer.first_response(caller, is_evolved).await? {
+        match self.proposer.replay(caller, Operation::Evolve).await? {
             Some(first) => Ok(Written { index: first.index, count: changes.len() as u64 }),
             None => self.tables.evolve(caller, name, changes).await,
         }

@@ -5,11 +5,12 @@ use alluvium_state_machine::{View, catalog};
 use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{
     CatalogChange, Command, DataType, IndexChange, IndexFault, IndexMethod, LogIndex, Maintenance,
-    NewIndex, Outcome, PolicySetting, Rejection, Role, Step, TextFormat, Transaction,
+    NewIndex, PolicySetting, Rejection, Role, Step, TextFormat, Transaction,
 };
 
 use crate::api::Caller;
 use crate::error::Error;
+use crate::log::replay::Operation;
 use crate::log::targets::Target;
 use crate::sql::execute::Executed;
 use crate::sql::intake::is_temporary;
@@ -37,11 +38,11 @@ impl SqlExecutor {
         };
         let done = |index, count| Ok(Executed { statement: tag, index, count, rows: None });
         // The retry of a drop no longer finds the index.
-        let creates = matches!(statement, IndexStatement::Create { .. });
-        let is_own = |it: &Outcome| {
-            *it == Outcome::Maintained || (creates && matches!(it, Outcome::Committed { .. }))
+        let operation = match statement {
+            IndexStatement::Create { .. } => Operation::CreateIndex,
+            IndexStatement::Alter { .. } => Operation::Maintain,
         };
-        if let Some(first) = self.proposer.first_response(caller, is_own).await? {
+        if let Some(first) = self.proposer.replay(caller, operation).await? {
             return done(first.index, 1);
         }
         let mut notice = None;

@@ -4,11 +4,12 @@
 
 use alluvium_query::AccessStatement;
 use alluvium_state_machine::catalog;
-use alluvium_types::{Command, LogIndex, Outcome, Rejection, Role, UserName};
+use alluvium_types::{Command, LogIndex, Rejection, Role, UserName};
 
 use crate::api::Caller;
 use crate::authentication::users::{AccessRequest, Grantable, NewSecret};
 use crate::error::{Error, StatementFault};
+use crate::log::replay::Operation;
 use crate::sql::execute::Executed;
 use crate::sql::query::SqlExecutor;
 
@@ -92,10 +93,9 @@ impl SqlExecutor {
         (user, on): (&str, Option<&str>),
         after: impl Fn(Option<Role>) -> Result<Option<Role>, Error>,
     ) -> Result<Executed, Error> {
-        // What a number was answered is answered again, whatever the user may do since.
-        let is_change = |outcome: &Outcome| matches!(outcome, Outcome::AccessChanged);
-        if let Some(first) = self.proposer.first_response(caller, is_change).await? {
-            return Ok(Executed { statement, index: first.index, count: 1, rows: None });
+        // A retry gets its first result, whatever the privileges of the user are by now.
+        if let Some(first) = self.proposer.replay(caller, Operation::ChangeAccess).await? {
+            return Ok(Executed::of(statement, &first));
         }
 
         let at = self.proposer.linearizable().await?;

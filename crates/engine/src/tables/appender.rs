@@ -8,7 +8,7 @@ use alluvium_rows::{omitted, slice_bytes};
 use alluvium_state_machine::catalog;
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::limits::BODY_BYTES_MAX;
-use alluvium_types::{LogIndex, Outcome, Rejection, Schema, Share};
+use alluvium_types::{LogIndex, Rejection, Schema, Share};
 use arrow::buffer::BooleanBuffer;
 use arrow::record_batch::RecordBatch;
 use futures::stream::{self, BoxStream};
@@ -16,7 +16,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
-use crate::log::sessions::sequence_conflict;
+use crate::log::replay::{Operation, sequence_conflict};
 use crate::log::targets::Target;
 use crate::tables::conflicts::keys_of;
 use crate::tables::ddl::Tables;
@@ -226,7 +226,7 @@ impl Appender {
         };
         match committed {
             Err(error @ Error::Rejected(Rejection::SequenceConflict { .. })) if is_varying => {
-                tables.written_before(&caller).await?.ok_or(error)
+                tables.proposer.replay(&caller, Operation::AddRows).await?.ok_or(error)
             }
             committed => Ok(Written { index: committed?, count }),
         }
@@ -314,20 +314,6 @@ fn seen_by(table: &TableWrite, tables: &Tables) -> Pending {
 }
 
 impl Tables {
-    /// Returns the result of a used sequence number, for a write that would have other rows now.
-    pub(crate) async fn written_before(&self, caller: &Caller) -> Result<Option<Written>, Error> {
-        let is_rows = |outcome: &Outcome| {
-            matches!(outcome, Outcome::Appended { .. } | Outcome::Upserted { .. })
-        };
-        let Some(first) = self.proposer.first_response(caller, is_rows).await? else {
-            return Ok(None);
-        };
-        let (Outcome::Appended { rows } | Outcome::Upserted { rows }) = first.outcome else {
-            unreachable!("it was just checked")
-        };
-        Ok(Some(Written { index: first.index, count: rows }))
-    }
-
     pub(crate) async fn append(
         &self,
         caller: &Caller,

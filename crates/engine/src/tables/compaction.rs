@@ -12,6 +12,7 @@ use alluvium_types::{
 use crate::api::{Caller, CompactReport, SealReport};
 use crate::error::Error;
 use crate::files::jobs::Failure;
+use crate::log::replay::Operation;
 use crate::maintenance::clustering::Clustered;
 use crate::maintenance::tiers::{Candidate, bytes_of};
 use crate::tables::ddl::Tables;
@@ -44,8 +45,7 @@ impl Tables {
         name: &str,
     ) -> Result<CompactReport, Error> {
         // The condition is of the whole call, so its first entry has it. It held for a call that was answered.
-        let is_plan = |outcome: &Outcome| matches!(outcome, Outcome::CompactionPlanned { .. });
-        let first = self.proposer.first_response(caller, is_plan).await?;
+        let first = self.proposer.replay_response(caller, Operation::Compact).await?;
         let expected_index = caller.expected_index.filter(|_| first.is_none());
         self.seal(&Caller { session: None, expected_index, ..caller.clone() }, name).await?;
         // The seal is in the log, so whatever comes now is no call that left nothing.

@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::files::garbage_collector::GarbageCollector;
 use crate::files::inventory::FileInventory;
 use crate::log::proposer::Proposer;
+use crate::log::replay::Operation;
 use crate::runtime::tasks::Tasks;
 use crate::store::bucket_registry::check_whole;
 use crate::tables::appender::combiner::Combiner;
@@ -107,8 +108,7 @@ impl Tables {
         floor: Option<LogIndex>,
     ) -> Result<Written, Error> {
         let dataset = self.proposer.target(name).await?.record.dataset;
-        let is_expire = |outcome: &Outcome| matches!(outcome, Outcome::Expired { .. });
-        let first = self.proposer.first_response(caller, is_expire).await?;
+        let first = self.proposer.replay_response(caller, Operation::Expire).await?;
         let floor = match (floor, first.map(|first| first.outcome)) {
             (Some(floor), _) => floor,
             // Where the first try began to prune, this one goes on.
@@ -169,9 +169,8 @@ impl Tables {
         name: &str,
         is_pinned: bool,
     ) -> Result<Written, Error> {
-        let is_change = |outcome: &Outcome| matches!(outcome, Outcome::Kept);
-        if let Some(first) = self.proposer.first_response(caller, is_change).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::Pin).await? {
+            return Ok(first);
         }
         let dataset = self.proposer.target(name).await?.record.dataset;
         let command = Command::Keep(Keep { dataset, change: KeepChange::Pin { is_pinned } });

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use alluvium_query::ResolvedKeys;
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::predicate_hash;
-use alluvium_state_machine::record::ResultRecord;
-use alluvium_types::{LogIndex, Outcome, Rejection};
+use alluvium_types::{LogIndex, Rejection};
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
-use crate::log::sessions::sequence_conflict;
+use crate::log::replay::Operation;
 use crate::log::targets::Target;
 
 use crate::tables::ddl::Tables;
@@ -94,8 +93,9 @@ impl Tables {
         let _lease = self.inventory.leases.take(at);
         let target = self.proposer.target_at(name, None, at)?;
         let dataset = target.record.dataset;
-        if let Some(first) = self.proposer.recorded_here(caller)? {
-            return answered(caller, first, predicate_hash(dataset, predicate.text()));
+        let operation = Operation::DeleteWhere(predicate_hash(dataset, predicate.text()));
+        if let Some(first) = self.proposer.replay_local(caller, operation)? {
+            return Ok(first);
         }
         self.inventory.await_files(at, false).await?;
         let (resolved, keys) = self.resolve(&target, at, predicate).await?;
@@ -124,18 +124,4 @@ impl Tables {
         let index = self.commit(caller, &mut table.into(), reads, &mut Activity::default()).await?;
         Ok(Written { index, count })
     }
-}
-
-/// Returns the first answer to a predicate's number.
-fn answered(caller: &Caller, first: ResultRecord, asked: u128) -> Result<Written, Error> {
-    let (index, outcome) = (first.response.index, first.response.outcome);
-    if let Outcome::Rejected(rejection) = outcome {
-        return Err(Error::Rejected(rejection));
-    }
-    if let Outcome::Tombstoned { keys } = outcome
-        && first.payload_hash == asked
-    {
-        return Ok(Written { index, count: keys });
-    }
-    Err(sequence_conflict(caller))
 }

@@ -2,20 +2,16 @@
 
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    CatalogChange, CatalogFault, Command, DatasetKey, Drop, LogIndex, Outcome, Rejection, Role,
-    Step,
+    CatalogChange, CatalogFault, Command, DatasetKey, Drop, LogIndex, Rejection, Role, Step,
 };
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
+use crate::log::replay::Operation;
 use crate::tables::ddl::Tables;
 
 /// How long a dropped table is kept by default.
 pub(crate) const DROP_GRACE_MS: u64 = 24 * 60 * 60 * 1_000;
-
-fn is_drop(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Dropped)
-}
 
 impl Tables {
     pub(crate) async fn drop_dataset(
@@ -24,8 +20,8 @@ impl Tables {
         name: &str,
         purges: bool,
     ) -> Result<Written, Error> {
-        if let Some(first) = self.proposer.first_response(caller, is_drop).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::Drop).await? {
+            return Ok(first);
         }
         let dataset = self.proposer.target(name).await?.record.dataset;
         let trash = if purges { None } else { self.trash_of(dataset).await? };
@@ -73,11 +69,8 @@ impl Tables {
         name: &str,
         condition: Option<Step>,
     ) -> Result<Written, Error> {
-        let is_undrop = |outcome: &Outcome| {
-            matches!(outcome, Outcome::Registered { .. } | Outcome::Committed { .. })
-        };
-        if let Some(first) = self.proposer.first_response(caller, is_undrop).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::CloneOrUndrop).await? {
+            return Ok(first);
         }
         let (_, dataset) = *self.dropped(name).await?.last().expect("there is at least one");
         // Below format 15, apply does not check this.
@@ -94,8 +87,8 @@ impl Tables {
 
     /// Deletes the data of all dropped tables of this name.
     pub(crate) async fn purge(&self, caller: &Caller, name: &str) -> Result<Written, Error> {
-        if let Some(first) = self.proposer.first_response(caller, is_drop).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::Drop).await? {
+            return Ok(first);
         }
         let (dropped, unnumbered) = (self.dropped(name).await?, Caller::named(&caller.actor));
         let mut written = Written { index: LogIndex(0), count: 0 };

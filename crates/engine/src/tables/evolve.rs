@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use alluvium_query::Pending;
 use alluvium_state_machine::{Preview, Previewed, catalog};
-use alluvium_types::{
-    Command, Constraint, ConstraintKind, Evolve, LogIndex, Outcome, SchemaChange, Step,
-};
+use alluvium_types::{Command, Constraint, ConstraintKind, Evolve, LogIndex, SchemaChange, Step};
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
+use crate::log::replay::Operation;
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 use crate::tables::write::read_set::ReadSet;
@@ -46,10 +45,9 @@ impl Tables {
         (caller, reads): (&Caller, &mut ReadSet),
         command: &Evolve,
     ) -> Result<LogIndex, Error> {
-        let is_evolve = |outcome: &Outcome| matches!(outcome, Outcome::Evolved { .. });
         let (dataset, proposal) = (command.dataset, Command::Evolve(command.clone()));
         self.proposer.who.check_permitted(&proposal)?;
-        if self.proposer.first_response(caller, is_evolve).await?.is_some() {
+        if self.proposer.replay(caller, Operation::Evolve).await?.is_some() {
             // The log compares it with the first request.
             return Ok(self.proposer.propose(caller, proposal, &[]).await?.index);
         }

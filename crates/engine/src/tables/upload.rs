@@ -294,7 +294,7 @@ impl Upload {
 
     /// Returns whether an earlier attempt has committed. From then on, parts are only counted.
     async fn is_consumed(&mut self) -> Result<bool, Error> {
-        if Box::pin(self.proposer.recorded(&self.owner)).await?.is_some() {
+        if Box::pin(self.proposer.is_retry(&self.owner)).await? {
             (self.is_replay, self.unsealed, self.begun, self.unstaged) = (true, (0, 0), None, None);
         }
         Ok(self.is_replay)

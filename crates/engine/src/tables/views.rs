@@ -5,12 +5,13 @@
 
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    Command, DatasetName, DropView, LogIndex, Outcome, PutView, Rejection, Role, ViewDefinition,
+    Command, DatasetName, DropView, LogIndex, PutView, Rejection, Role, ViewDefinition,
 };
 
 use crate::api::{Caller, Written};
 use crate::authentication::secrets::random_bytes;
 use crate::error::Error;
+use crate::log::replay::Operation;
 use crate::tables::ddl::Tables;
 
 /// A view, as far as the caller may see it.
@@ -47,9 +48,8 @@ impl Tables {
         caller: &Caller,
         name: &str,
     ) -> Result<Written, Error> {
-        let is_put = |outcome: &Outcome| matches!(outcome, Outcome::ViewPut { .. });
-        if let Some(first) = self.proposer.first_response(caller, is_put).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::PutView).await? {
+            return Ok(first);
         }
         let named: DatasetName = name.parse()?;
         self.proposer.linearizable().await?;

@@ -3,10 +3,11 @@
 //! Both compute the same plan, from the branch, the main branch and their common base at one index.
 //! A merge proposes it as one transaction, which also deletes the branch.
 
-use alluvium_types::{CatalogFault, Outcome, Rejection, Role};
+use alluvium_types::{CatalogFault, Rejection, Role};
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
+use crate::log::replay::Operation;
 use crate::sql::query::SqlExecutor;
 use crate::sql::transaction::Isolation;
 use crate::tables::write::read_set::ReadSet;
@@ -51,16 +52,15 @@ impl SqlExecutor {
         reads: &mut ReadSet,
         branch: &str,
     ) -> Result<Written, Error> {
-        let is_commit = |outcome: &Outcome| matches!(outcome, Outcome::Committed { .. });
-        if let Some(first) = self.proposer.first_response(caller, is_commit).await? {
-            return Ok(Written { index: first.index, count: 1 });
+        if let Some(first) = self.proposer.replay(caller, Operation::Commit).await? {
+            return Ok(first);
         }
         let tables = self.tables_of_branch(branch)?;
         let transaction = self.begin(caller.clone(), Isolation::Snapshot).await?;
         let merged = Box::pin(transaction.merge_branch(branch, reads)).await;
         let index = match merged {
             // The rejection of a sequence number is its final result.
-            Err(error) if is_race(&error) && self.proposer.recorded_here(caller)?.is_none() => {
+            Err(error) if is_race(&error) && !self.proposer.is_recorded(caller)? => {
                 return Err(STALE);
             }
             merged => merged?,

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use alluvium_query::{Change, IndexStatement, KeyUpdate, LiteralInsert, Statement};
 use alluvium_state_machine::predicate_hash;
 use alluvium_types::limits::UNCHANGED_KEYS_MAX;
-use alluvium_types::{DatasetKey, DefinitionFault, LogIndex, Outcome, Rejection};
+use alluvium_types::{DatasetKey, DefinitionFault, LogIndex, Rejection};
 use futures::future::BoxFuture;
 
 use super::Isolation;
 use crate::api::{Caller, Written};
 use crate::error::Error;
-use crate::log::sessions::sequence_conflict;
+use crate::log::replay::Operation;
 use crate::sql::ddl::is_one_command;
 use crate::sql::execute::Executed;
 use crate::sql::intake::is_temporary;
@@ -123,7 +123,7 @@ impl<'a> Request<'a> {
             Err(Error::Rejected(
                 Rejection::SchemaVersion { .. } | Rejection::BaseChanged { .. },
             )) if self.caller.expected_index.is_none()
-                && self.executor.proposer.recorded_here(self.caller)?.is_none() =>
+                && !self.executor.proposer.is_recorded(self.caller)? =>
             {
                 Err(STALE)
             }
@@ -176,7 +176,7 @@ impl<'a> Request<'a> {
         reads: &mut ReadSet,
     ) -> Result<Executed, Error> {
         let Self { executor, caller, sql, accepts, .. } = *self;
-        if let Some(first) = executor.replay(caller, &change).await? {
+        if let Some(first) = executor.replay(caller, &change, at)? {
             return Ok(first);
         }
         let anytime = Caller { expected_index: None, ..caller.clone() };
@@ -204,8 +204,13 @@ impl<'a> Request<'a> {
 impl SqlExecutor {
     /// Returns the result of a sequence number that has been used. The statement would read other
     /// rows now.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "few statements and outcomes get here")]
-    async fn replay(&self, caller: &Caller, change: &Change) -> Result<Option<Executed>, Error> {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "few statements get here")]
+    fn replay(
+        &self,
+        caller: &Caller,
+        change: &Change,
+        at: LogIndex,
+    ) -> Result<Option<Executed>, Error> {
         let refused =
             |what: &str| Err(alluvium_query::Error::NotSupported { what: what.to_owned() }.into());
         if caller.session.is_some()
@@ -216,28 +221,24 @@ impl SqlExecutor {
         if caller.expected_index.is_some() && changed_table(change).is_none() {
             return refused("an expected index with this statement");
         }
-        let Some(first) = self.proposer.recorded_here(caller)? else { return Ok(None) };
-        let (statement, predicate) = match change {
-            Change::Insert(_) => ("INSERT", None),
-            Change::Modify(change) => (change.statement, change.predicate.as_ref()),
-            Change::Define(ddl) => (ddl.statement, None),
-            _ => ("CREATE TABLE", None),
-        };
-        let count = match (first.response.outcome, changed_table(change), predicate) {
-            (Outcome::Rejected(rejection), ..) => {
-                return Err(self.proposer.name_dropped(Error::Rejected(rejection)));
-            }
-            (Outcome::Upserted { rows }, ..) | (Outcome::Appended { rows }, Some(_), None) => rows,
-            (Outcome::Tombstoned { keys }, Some(table), Some(predicate)) => {
-                let dataset = self.proposer.target(table).await?.record.dataset;
-                if first.payload_hash != predicate_hash(dataset, predicate) {
-                    return Err(sequence_conflict(caller));
+        if !self.proposer.is_recorded(caller)? {
+            return Ok(None);
+        }
+        let (statement, operation) = match change {
+            Change::Insert(_) => ("INSERT", Operation::AddRows),
+            Change::Modify(change) => match &change.predicate {
+                Some(predicate) => {
+                    let dataset = self.proposer.target_at(&change.name, None, at)?.record.dataset;
+                    let hash = predicate_hash(dataset, predicate);
+                    (change.statement, Operation::DeleteStatement(hash))
                 }
-                keys
-            }
-            _ => return Err(sequence_conflict(caller)),
+                None => (change.statement, Operation::AddRows),
+            },
+            Change::Define(ddl) => (ddl.statement, Operation::Write),
+            _ => ("CREATE INDEX", Operation::Write),
         };
-        Ok(Some(Executed::of(statement, &Written { index: first.response.index, count })))
+        let first = self.proposer.replay_local(caller, operation)?;
+        Ok(first.map(|first| Executed::of(statement, &first)))
     }
 }
 

@@ -123,7 +123,7 @@ impl Transaction {
                     }
                     // The rejection of a sequence number may be its final result.
                     if round.tables.is_empty()
-                        || this.executor.proposer.recorded_here(&this.caller)?.is_some()
+                        || this.executor.proposer.is_recorded(&this.caller)?
                     {
                         return Ok(committed);
                     }

@@ -7,14 +7,15 @@ use alluvium_state_machine::record::{LineageRecord, Properties, SequenceRecord};
 use alluvium_state_machine::{Preview, Previewed, catalog};
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
-    Definition, LogIndex, Object, Origin, OriginKind, Outcome, PersonalKind, Property, Register,
-    Rejection, Reservation, Role, Schema, SequenceChange, SequenceId, Step,
+    Definition, LogIndex, Object, Origin, OriginKind, PersonalKind, Property, Register, Rejection,
+    Reservation, Role, Schema, SequenceChange, SequenceId, Step,
 };
 use arrow::datatypes::SchemaRef;
 
 use super::Appender;
 use crate::api::{Caller, RegisterOptions};
 use crate::error::{Error, StatementFault};
+use crate::log::replay::Operation;
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 use crate::tables::write::activity::Activity;
@@ -125,10 +126,7 @@ impl Tables {
         caller: &Caller,
         name: &str,
     ) -> Result<Option<(LogIndex, Option<LineageRecord>)>, Error> {
-        let is_commit = |outcome: &Outcome| {
-            matches!(outcome, Outcome::Committed { .. } | Outcome::Upserted { .. })
-        };
-        let Some(first) = self.proposer.first_response(caller, is_commit).await? else {
+        let Some(first) = self.proposer.replay(caller, Operation::Load).await? else {
             return Ok(None);
         };
         let table = self.proposer.current_target(name, Some(first.index), self.cx.applied())?;

@@ -4,13 +4,14 @@
 //! the table. Encoded keys alone would delete the rows that have those values in a later key.
 
 use alluvium_types::codec::{BASE_FORMAT, DEPENDENCY_FORMAT, IDENTITY_FORMAT};
-use alluvium_types::{Definition, LogIndex, Outcome, RowWrite, Schema, Step};
+use alluvium_types::{Definition, LogIndex, RowWrite, Schema, Step};
 
 use super::WriteSet;
 use super::activity::Activity;
 use super::read_set::ReadSet;
 use crate::api::Caller;
 use crate::error::Error;
+use crate::log::replay::Operation;
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 
@@ -44,19 +45,15 @@ impl Tables {
             DEPENDENCY_FORMAT <= format || (self.cx.is_single_node() && BASE_FORMAT < format);
         if !can_name_key && IDENTITY_FORMAT <= format {
             // During an upgrade, only a transaction has a condition on the schema.
-            match self.proposer.recorded_here(caller)?.map(|first| first.response) {
-                Some(first) if matches!(first.outcome, Outcome::Upserted { .. }) => {
-                    return Ok(first.index);
-                }
-                // The log compares it with the first attempt, and deletes nothing.
-                Some(_) => {}
-                None => {
-                    let (dataset, name) = (record.dataset, record.name);
-                    let condition = Definition::ExpectTable { dataset, name, schema_version };
-                    write.first_steps.push(Step::Define(condition));
-                    write.count = write.count.or(Some(write.tables[0].changes.hidden.len() as u64));
-                }
+            if !self.proposer.is_recorded(caller)? {
+                let (dataset, name) = (record.dataset, record.name);
+                let condition = Definition::ExpectTable { dataset, name, schema_version };
+                write.first_steps.push(Step::Define(condition));
+                write.count = write.count.or(Some(write.tables[0].changes.hidden.len() as u64));
+            } else if let Ok(Some(first)) = self.proposer.replay_local(caller, Operation::Write) {
+                return Ok(first.index);
             }
+            // The log compares any other retry with its first attempt, and deletes nothing.
         }
         let mut entry = write.entry(self, reads, activity).await?;
         if let (RowWrite::Tombstone(tombstone), true) = (&entry.command, can_name_key) {

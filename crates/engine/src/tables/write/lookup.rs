@@ -29,7 +29,7 @@ impl TableWrite {
         newest: LogIndex,
     ) -> Result<Self, Error> {
         // A retry gets the schema of its first attempt, so that the same rows are the same bytes.
-        let first = tables.proposer.recorded_here(caller)?.map(|first| first.response.index);
+        let first = tables.proposer.recorded_index(caller)?;
         let target = tables.proposer.current_target(name, first, newest)?;
         tables.proposer.who.check_writer_of(&target.record)?;
         let mut write = Self::repeatable(tables, caller, target);

@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 use alluvium_query::{ChangedRows, Pending};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    DatasetKey, Incarnation, KeySet, LogIndex, Outcome, Rejection, RowWrite, Share, Step, Tombstone,
+    DatasetKey, Incarnation, KeySet, LogIndex, Rejection, RowWrite, Share, Step, Tombstone,
 };
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
@@ -30,6 +30,7 @@ use futures::future::BoxFuture;
 
 use crate::api::Caller;
 use crate::error::Error;
+use crate::log::replay::Operation;
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 use crate::tables::upload::Upload;
@@ -244,8 +245,7 @@ impl Tables {
     ) -> Result<LogIndex, Error> {
         reads.at = self.proposer.linearizable().await?;
         let _lease = self.inventory.leases.take(reads.at);
-        let is_write = |outcome: &Outcome| matches!(outcome, Outcome::Upserted { .. });
-        if let Some(first) = self.proposer.first_response(caller, is_write).await? {
+        if let Some(first) = self.proposer.replay(caller, Operation::Write).await? {
             return Ok(first.index);
         }
         self.inventory.await_files(reads.at, false).await?;

@@ -42,7 +42,7 @@ impl Tables {
             let mut reads = ReadSet::default();
             loop {
                 let (mut conflicts, begun_ns) = (reads.conflicts, self.cx.clock.monotonic_ns());
-                let is_final = 0 < conflicts && self.proposer.recorded_here(caller)?.is_some();
+                let is_final = 0 < conflicts && self.proposer.is_recorded(caller)?;
                 reads.can_restart = conflicts == 0 && caller.expected_index.is_none();
                 let done = attempt(&mut state, &mut reads).await;
                 let was_long = begun_ns + LONG_NS < self.cx.clock.monotonic_ns();

@@ -256,7 +256,7 @@ impl TableWrite {
             return Ok(());
         }
         let upload = self.key_upload.insert(Upload::new(tables, &self.upload.owner));
-        upload.is_replay = tables.proposer.recorded(&upload.owner).await?.is_some();
+        upload.is_replay = tables.proposer.is_retry(&upload.owner).await?;
         for block in blocks {
             upload.stage(dataset, StageContent::Keys, block.as_bytes()).await?;
         }

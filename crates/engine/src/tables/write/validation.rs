@@ -217,7 +217,7 @@ impl Tables {
             };
             let busy = self.unchecked_at(reads, actual);
             // The rejection of a sequence number may be its final result.
-            if busy.is_empty() || tries == TRIES_MAX || proposer.recorded_here(caller)?.is_some() {
+            if busy.is_empty() || tries == TRIES_MAX || proposer.is_recorded(caller)? {
                 return Ok(response?.index);
             }
             for dataset in busy.into_iter().filter(|_| 1 < tries) {
