@@ -9,7 +9,7 @@ switch, such as a number in a constant, is built alone in the end, and has to su
     python tests/mutants/run.py alluvium-wal wal.json /tmp/mutants
 
 It needs tree-sitter and tree-sitter-rust. MUTANTS_JOBS says how many run side by side, MUTANTS_SKIP is a regular expression of tests to
-leave out, MUTANTS_SECONDS the processor time that each may take at least; MUTANTS_ALONE=1 runs only those that are built alone. It must not write outside of the last argument. Invariant:
+leave out, MUTANTS_SECONDS the processor time that each may take at least; MUTANTS_ALONE=1 runs only those that are built alone. It writes only below the last argument. Invariant:
 with all switches off the copy does what the source does, and its tests pass.
 """
 

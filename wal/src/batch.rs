@@ -1,7 +1,7 @@
-//! The bytes of one vectored write: headers and small payloads in one buffer, large payloads where
-//! they are.
+//! The bytes of one vectored write: headers and small payloads in one buffer, and large payloads by
+//! reference.
 //!
-//! It must not copy a large payload. Invariant: the parts, one after the other, are whole records.
+//! Invariant: the concatenated parts are whole records.
 
 use std::io::IoSlice;
 use std::ops::Range;

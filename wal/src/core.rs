@@ -1,9 +1,8 @@
-//! The log as one thread sees it: open, commit, read. The service puts a thread and a queue around
-//! it.
+//! The single-threaded log: open, commit, read. The service adds a thread and a queue.
 //!
-//! The simulator drives this directly. It must not start threads or read clocks. Invariant: when
-//! `commit` returns success, all of it was synced; when it returns an error that is not poison,
-//! none of it was accepted.
+//! The simulator drives it directly, so it starts no threads and reads no clocks. Invariant: when
+//! `commit` succeeds, all of it was synced; when it returns an error that is not poison, none of it
+//! was accepted.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! What the fuzz targets call, and a test with a seed in every run: one function for each way in.
+//! Entry points for the fuzz targets and for a seeded test: one function for each kind of input.
 //!
-//! It must not be called in production: it panics when a promise is broken, which is how a search
-//! finds that. Invariant: a target in `fuzz/` is a call of one of these and nothing else.
+//! Each target in `fuzz/` only calls one of them. They panic on a broken guarantee, and are not for
+//! production.
 
 use std::sync::Arc;
 

@@ -1,8 +1,7 @@
-//! How everyone but the writer uses a running log: append to its queue, read beside it.
+//! The handle of a running log: appends to its queue, and reads concurrently with the writer.
 //!
-//! Clones are cheap, and every method works on any thread. It must not touch the disk to append.
-//! Invariant: an append that returned success is readable at once, in order, and its callback will
-//! be called.
+//! Clones are cheap, and every method works on any thread. An append does no I/O. Invariant: a
+//! successful append is readable at once, in order, and its callback will be called.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,10 +1,9 @@
 //! What the writer and all readers share, behind one lock: the staged state of every stream, and
 //! the queue.
 //!
-//! An append is checked and *staged* here: from then on it is readable, and its room on disk is
-//! reserved, so that the writer cannot meet a full disk. It must not touch the disk. Invariant: the
-//! order of the queue is the order of staging, and what is staged is written or the log is
-//! poisoned.
+//! An append is checked and *staged* here, without I/O: from then on it is readable, and its disk
+//! space is reserved, so that the writer cannot meet a full disk. Invariant: the order of the queue
+//! is the order of staging, and what is staged is written or the log is poisoned.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

@@ -1,8 +1,9 @@
-//! The twin of one slot: its value once more, outside the log.
+//! The twin of one slot: a second copy of its value, outside the log.
 //!
-//! Slot 0 of stream 0 is for what must never be forgotten. Damage to the log may take the record that says it last, and nothing
-//! else in the log says it again before the next segment. It must not decide anything when a log is opened: there the log is
-//! whole, and says it itself. Invariant: when a change of the slot is acknowledged, the place of the newest generation has it.
+//! Slot 0 of stream 0 holds what must never be lost. Corruption of the log may destroy its latest
+//! record, which is not repeated before the next segment. Opening an intact log ignores the twin's
+//! value. Invariant: when a change of the slot is acknowledged, the twin's newest generation has
+//! it.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! The one who writes: batches into the active segment, new segments, and the watermark.
+//! The writer: appends batches to the active segment, starts new segments, and advances the
+//! watermark.
 //!
-//! It must not decide what is written: that was decided when a unit was staged. Any failure here is
-//! final, and the caller poisons the log. Invariant: `durable` is the end of the last batch whose
-//! sync returned success.
+//! It writes exactly what was staged. Any failure here is final, and the caller poisons the log.
+//! Invariant: `durable` is the end of the last batch whose sync succeeded.
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};

@@ -1,7 +1,7 @@
-//! Writers that each wait for their answer before they ask again: how a service uses a log.
+//! A closed-loop load: each writer waits for its response before it sends the next request.
 //!
-//! It must not pace anyone. Invariant: only operations that ended within the window are counted, and the window
-//! opens after all writers have run for a while.
+//! Writers are not paced. Only operations that end within the window are counted, and the window
+//! opens after a warm-up of all writers.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Runs contenders in turn: each round starts every contender once, each in a process of its own.
+//! Runs contenders in turn: each round starts every contender once, in a process of its own.
 //!
-//! It must not know what is measured. Invariant: the ratio of a round compares figures of that round alone, so
-//! that a machine that grows slower or faster meanwhile favors nobody.
+//! A ratio compares only figures of the same round, so that a drift of the machine's speed favors
+//! no contender.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,7 +1,7 @@
 //! Medians and percentiles.
 //!
-//! It must not average: one slow sync would hide in it, or rule it. Invariant: no value is invented, every
-//! median and percentile is one that was measured.
+//! Each is a value that was measured. There are no averages, which one slow sync would either
+//! dominate or vanish in.
 
 /// Returns the median: of an even count, the lower one.
 pub(crate) fn median(values: &[f64]) -> Option<f64> {

@@ -1,7 +1,7 @@
-//! The one place that writes to the terminal.
+//! Terminal output.
 //!
-//! Results go to standard output, progress and errors to standard error. It must not decide anything.
-//! Invariant: what a measuring process answers is one line on standard output.
+//! Results go to standard output, progress and errors to standard error. A measuring process prints
+//! its result as one line.
 
 /// Prints a result.
 #[expect(clippy::print_stdout, reason = "a command line tool answers on standard output")]

@@ -1,7 +1,6 @@
 //! Parquet and Arrow IPC: files that carry their own schema.
 //!
-//! It must not let a damaged file end the program: a decoder that panics is a typed error. Invariant: one
-//! batch of rows is decoded at a time.
+//! One batch is decoded at a time. A decoder's panic on a corrupt file becomes a typed error.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,6 +1,6 @@
-//! What is read: a path or standard input, and in which format.
+//! The input of a load: a path or standard input, and its format.
 //!
-//! It must not trust a name over content: a binary file is known by its first bytes, whatever it is called.
+//! A binary format is detected by its first bytes, whatever the file's name is.
 
 use std::fmt;
 use std::fs::File;

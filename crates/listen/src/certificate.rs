@@ -1,6 +1,7 @@
 //! A certificate and its key in files, which may be replaced while the server runs.
 //!
-//! It must not turn a client away because the files are being written. Invariant: what is shown is a certificate with the key that belongs to it.
+//! Clients are accepted while the files are being written, and always get a certificate with its
+//! matching key.
 
 use std::fmt;
 use std::io;

@@ -1,7 +1,8 @@
-//! One connection: closed when it says nothing useful in time, or when its place is taken.
+//! A connection that is closed if the client sends no request in time, or if its slot is
+//! reassigned.
 //!
-//! It must not know what its bytes mean, but for how many the other side says before anything useful. Invariant: it holds
-//! its place until it is dropped.
+//! It knows nothing of the protocol but the length of the preamble, and holds its slot until it is
+//! dropped.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,6 +1,6 @@
-//! Accepting connections, as many as there are places.
+//! Accepts connections, up to the number of slots.
 //!
-//! It must not start tasks. Invariant: a failure to accept is waited out, never repeated at once.
+//! It starts no tasks. After a failure to accept, it pauses before the next attempt.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,8 +1,8 @@
-//! Compaction: data files become one, without the rows that tombstones up to a cutoff hide.
+//! Compaction: merges data files into one, without the rows that tombstones up to a cutoff hide.
 //!
-//! It must not change a row's index, or look at metadata newer than its plan: a tombstone that arrives
-//! meanwhile has an index above the cutoff and is applied by readers. Invariant INV-F2: rows in as the log attests
-//! them, minus rows hidden, are the rows out, by count and by hash sum of what was read back.
+//! Rows keep their indexes. No metadata newer than the plan is read: a tombstone that arrives
+//! meanwhile has an index above the cutoff, and readers apply it. Invariant INV-F2: the attested
+//! input rows, minus the hidden rows, equal the rows that are read back, by count and by hash sum.
 
 use alluvium_parquet::RowGroup;
 use alluvium_rows::{KeyEncoder, adapt};

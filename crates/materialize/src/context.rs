@@ -1,6 +1,7 @@
-//! What a job may read, and how the log's vocabulary meets that of buckets and files.
+//! What a job may read, and the conversions between the types of the log and those of buckets and
+//! files.
 //!
-//! It must not write. Invariant: an object's key comes from `storage::layout` alone.
+//! Object keys come only from `storage::layout`.
 
 use std::fmt;
 use std::sync::Arc;

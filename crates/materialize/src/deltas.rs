@@ -1,7 +1,7 @@
-//! Rows that are still in the log, with the hidden index column.
+//! Reads unsealed rows from the log, with the hidden index column.
 //!
-//! It must not return fewer rows than the delta names, or rows of another command. Invariant: every row of a
-//! delta has the delta's visible index, whatever entries carried it.
+//! A read returns exactly the rows that a record names. All of them get the index at which they
+//! became visible, whichever entries carried them.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! From rows to an attested file: write, put if absent, read back, compare, and only then attest.
 //!
-//! It must not attest what it did not read from the bucket. Invariant INV-F1: the rows that were read back
-//! have the count and hash sum of the rows that went in.
+//! Invariant INV-F1: the rows that were read back from the bucket have the count and hash sum of
+//! the rows that went in.
 
 use std::sync::Arc;
 

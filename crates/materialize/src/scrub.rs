@@ -1,7 +1,7 @@
-//! Scrub: every live file is read in the background and compared with its digest.
+//! Scrub: reads every live file in the background, and compares it with its digest.
 //!
-//! It must not decode rows, repair, or read faster than it is let. Invariant: every live file as of the index
-//! has one report.
+//! Reads are throttled, and nothing is decoded or repaired. Each file that is live at the index
+//! gets one report.
 
 use std::sync::Arc;
 

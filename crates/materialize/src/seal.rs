@@ -1,7 +1,6 @@
-//! Seal: the deltas of a range of the log, or the parts of a load, become one data file.
+//! Seal: writes the unsealed rows of a range of the log, or the parts of a load, to one data file.
 //!
-//! It must not look at the newest metadata. Invariant: everything is read as of the plan's entry, so a replica
-//! that comes late writes the same bytes.
+//! All metadata is read as of the plan's entry, so a replica that lags writes the same bytes.
 
 use alluvium_rows::adapt;
 use alluvium_state_machine::catalog;

@@ -1,7 +1,7 @@
-//! Sweep: the object of a file that nothing refers to any more goes.
+//! Garbage collection of the object of a file that nothing refers to any more.
 //!
-//! It must not delete anything but the one key that the record names, or what is in the directory of a dataset that has left the bucket: an
-//! object that a fenced or newer writer put is not its business. Deleting twice is as deleting once.
+//! It deletes only the key that the record names, or the directory of a dataset that has left the
+//! bucket, and so spares the objects of fenced or newer writers. Deletion is idempotent.
 
 use alluvium_state_machine::record::SweepRecord;
 use alluvium_storage::Bucket;

@@ -1,7 +1,6 @@
 //! Tombstones by key: which rows they hide, as of any index.
 //!
-//! It must not take two keys for one because their hashes are equal: the keys are compared. Invariant: the
-//! indexes of a key strictly ascend.
+//! Keys with equal hashes are compared in full. The indexes of a key strictly ascend.
 
 use std::ops::Range;
 

@@ -1,7 +1,8 @@
-//! Verify: every row of a dataset is read again, from files and log, and compared with what the log attests.
+//! Verify: reads every row of a dataset from files and log, and compares it with what the log
+//! attests.
 //!
-//! It must not change anything, or stop at the first damage. Invariant: a failure to look is an error, damage
-//! that was seen is in the report.
+//! It changes nothing. Corruption goes into the report and does not stop the check; a failure to
+//! read is an error.
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{DeltaRecord, FileRecord};

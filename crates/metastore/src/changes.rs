@@ -1,7 +1,7 @@
-//! Which datasets have other files, or their files elsewhere, than when somebody looked last.
+//! Tracks the datasets whose files, or their location, have changed since the last poll.
 //!
-//! It must not say what changed: whoever asks looks. Invariant: a change is told from the moment on at which the store answers with it,
-//! before its writer goes on.
+//! It records that a dataset has changed, not how. A change is reported from the moment that the
+//! store returns it, before its writer continues.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};

@@ -1,8 +1,9 @@
 //! A RocksDB that may be dropped while the process exits.
 //!
-//! An exit destroys RocksDB's static objects while other threads run, and a database that is closed then aborts the process. That is
-//! the fate of any program that returns from `main` without a shutdown. It must not keep a process for long. Invariant: no
-//! database begins to close once the exit has begun; the system closes its files, as after a kill.
+//! An exit destroys RocksDB's static objects while other threads run, and closing a database then
+//! aborts the process. That would affect any program that returns from `main` without a shutdown.
+//! So no database begins to close once the exit has begun: the system closes its files, as after a
+//! kill. The exit is delayed only briefly.
 
 use std::ops::Deref;
 use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};

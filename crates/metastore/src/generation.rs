@@ -1,8 +1,7 @@
 //! One RocksDB: reads at an index, and writes of resolved batches.
 //!
-//! It must not know of other generations. Invariant: the state record is written in the same batch
-//! as the versions it describes. RocksDB's own log is off: the Raft log is the log, and a flush
-//! makes a prefix of the batches durable.
+//! The state record is written in the same batch as the versions that it describes. RocksDB's own
+//! log is off, because the Raft log replaces it; a flush makes a prefix of the batches durable.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,8 @@
 //! Stored keys: table byte, escaped key, terminator, inverted version. See
 //! `docs/internals/formats/metadata.md`.
 //!
-//! It must not depend on what a table holds. Invariant: stored keys sort by table, then key, then
-//! version from the newest; all versions of a key are neighbours, and no key's versions lie among
-//! another's.
+//! They sort by table, then by key, then by version from the newest. The versions of a key are
+//! contiguous.
 
 use alluvium_state_machine::{Key, Table, VersionKey};
 use alluvium_types::LogIndex;

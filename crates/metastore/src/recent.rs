@@ -1,8 +1,8 @@
-//! The latest versions of the few records that almost every entry reads, in memory.
+//! A cache of the latest versions of the few records that almost every entry reads.
 //!
-//! It must not be asked what a moment of the past looked like, and holds nothing that RocksDB does not. Invariant INV-M2:
-//! what it answers is never older than what RocksDB shows at that moment. So it answers nothing while a batch is written:
-//! whoever saw a part of the batch would then see another part of what was before it.
+//! It serves no historical reads, and holds nothing that RocksDB does not. Invariant INV-M2: what
+//! it returns is never older than what RocksDB shows at that moment. So it returns nothing while a
+//! batch is written, or a reader could see one record after the batch and then another before it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

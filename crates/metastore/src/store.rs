@@ -1,7 +1,6 @@
-//! The store of production: one current RocksDB, replaced as a whole by an import.
+//! The production store: one current RocksDB, which an import replaces as a whole.
 //!
-//! It must not retry a failed flush. Invariant: the pointer names a whole generation at every
-//! moment.
+//! The pointer always names a complete generation. A failed flush is never retried.
 
 use std::convert::Infallible;
 use std::fmt;

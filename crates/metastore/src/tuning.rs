@@ -1,6 +1,6 @@
-//! What RocksDB is told: how to read, how to keep, how much memory to take.
+//! RocksDB's options for reads, storage and memory.
 //!
-//! It must not change what is stored. Invariant: what is read from a disk is checked.
+//! None affects the stored records, and every read from disk is verified.
 
 use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, LruCacheOptions, Options, ReadOptions};
 

@@ -1,7 +1,7 @@
-//! The answer of a query on its way out, in the format that its reader asked for.
+//! Streams the result of a query in the format that the client requested.
 //!
-//! It must not read ahead of who takes it: a slow receiver slows the query. Invariant: the pieces of an answer are one
-//! document, and it is whole only if the last of them came.
+//! It does not read ahead, so a slow client slows the query. The chunks form one document, which is
+//! complete only with the last of them.
 
 use alluvium_engine::{Node, QueryStream};
 use alluvium_proto::v1;

@@ -1,6 +1,5 @@
-//! Between messages and what the engine takes: columns and options are [`alluvium_messages`]', callers are here.
-//!
-//! It must not guess. Invariant: what is converted and converted back is the same.
+//! Lossless conversions between messages and the engine's callers. Those of columns and options are
+//! in [`alluvium_messages`].
 
 use alluvium_engine::backup::Definitions;
 use alluvium_engine::{AccessRequest, Caller, NewSecret, Properties, SearchFault};

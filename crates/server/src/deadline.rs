@@ -1,6 +1,6 @@
-//! How long a call may last: what the client says, within limits.
+//! The deadline of a call: the client's, within limits.
 //!
-//! It must not leave a call without a deadline. Invariant: the answer is on its way before the client gives up.
+//! Every call has one, early enough for the response to be sent before the client times out.
 
 use std::future::Future;
 use std::time::Duration;

@@ -1,8 +1,7 @@
-//! Formats of rows, and their writers: a batch in, its bytes out.
+//! Output formats, and the writers that encode batches in them.
 //!
-//! It must not change a value: what a format has no sign for is refused before the first byte, or written by the rules of
-//! `alluvium_rows::text`. Invariant: the bytes of a writer are one document, from its head to its
-//! end.
+//! Values are never altered: a type that a format cannot represent is refused before the first
+//! byte, or written by the rules of `alluvium_rows::text`. The output of a writer is one document.
 
 use alluvium_parquet::StreamedFile;
 use alluvium_rows::text::{

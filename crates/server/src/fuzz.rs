@@ -1,7 +1,7 @@
-//! What the fuzz targets call, and a test with a seed in every run: one function for each way in.
+//! Entry points for the fuzz targets and for a seeded test: one function for each kind of input.
 //!
-//! It must not be called in production: it panics when a promise is broken, which is how a search finds that. Invariant:
-//! each function says whether it took the bytes, and what it took is the same after the way back.
+//! Each returns whether it accepted the bytes, and panics unless accepted input survives a round
+//! trip. They are not for production.
 
 use alluvium_messages::options_to;
 use alluvium_proto::v1;

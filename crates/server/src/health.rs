@@ -1,6 +1,6 @@
 //! The endpoints for probes and monitors: `/readyz`, `/metrics` and the gRPC health service.
 //!
-//! It must not wait for consensus: a node that has lost the others still says so. Invariant: a node in quarantine is alive
+//! They never wait for consensus, so a partitioned node still responds. A quarantined node is alive
 //! and not ready.
 
 use std::sync::atomic::{AtomicU64, Ordering};

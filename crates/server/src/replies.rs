@@ -1,6 +1,6 @@
-//! What the engine answers, as messages.
+//! Converts the engine's results to messages.
 //!
-//! It must not leave a field out: a client that sees zero must be able to believe it.
+//! Every field is set, because a client cannot tell an omitted field from zero.
 
 use alluvium_engine::health::{Alarm, Health, Notice};
 use alluvium_engine::{

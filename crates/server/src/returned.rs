@@ -1,7 +1,7 @@
-//! The rows that a change answers with, in one message.
+//! The rows of a `RETURNING` clause, in one message.
 //!
-//! It must not find out after a write that its answer cannot be told. Invariant: rows that [`check`] took can be read from what
-//! [`to_stream`] makes of them, and be written as JSON.
+//! They are checked before the write, so that encoding cannot fail after it: rows that [`check`]
+//! accepts can be read from the output of [`to_stream`], and be written as JSON.
 
 use alluvium_engine::{Error, QueryError, Returned};
 use alluvium_rows::decode_stream;

@@ -1,7 +1,7 @@
-//! The port: bound first, so that its address is known, then served until it is told to stop.
+//! The client port: bound first, so that its address is known, then served until shutdown.
 //!
-//! It must not start tasks: the transport starts one for each connection. Invariant: an address that other
-//! machines can reach is served only when the operator said that it may be listened to.
+//! The transport starts the task of each connection. An address that other machines can reach is
+//! served only if the operator has allowed it.
 
 use std::future::Future;
 use std::net::SocketAddr;

@@ -1,7 +1,6 @@
-//! What a trace shows of a call: its name, and the kind of a failure of this server.
+//! The span of a call: its name, and the kind of a server failure.
 //!
-//! It must not show what a client said, or was told. Invariant: a refusal for which the client has to do something else is no
-//! failure.
+//! It holds no content of requests or responses. A client error does not mark it as failed.
 
 use axum::http::HeaderMap;
 use tonic::{Code, Status};

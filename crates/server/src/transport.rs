@@ -1,8 +1,9 @@
-//! What the transport keeps from calls: that a request was cut off, and why a large message was refused.
+//! Reports what the gRPC library hides from handlers: that a request was cut off, and why a large
+//! message was refused.
 //!
-//! A client that goes away in the middle of its rows must not look like one that has sent all of them. The
-//! library below tells a handler of both in the same way, so the difference is made here. It must not touch a
-//! status that names its reason. Invariant: a request ends for its handler only when the client ended it.
+//! The library reports a client that disconnects amid its rows like one that has sent all of them.
+//! Here a request ends for its handler only when the client has ended it. A status that already
+//! names its reason passes unchanged.
 
 use std::convert::Infallible;
 use std::pin::Pin;

@@ -1,8 +1,8 @@
 //! What one entry does: `apply(view, entry) -> { mutations, effects, response }`.
 //!
-//! It must not fail for anything that the entry says: a refused command is a response, so that
-//! every replica takes the same branch. `Err` is a fault of this node. Invariant: a rejected
-//! command changes nothing but the clock and its session.
+//! A rejected command is a response, so that every replica takes the same branch; `Err` is only for
+//! a fault of this node. Invariant: a rejected command changes nothing but the clock and its
+//! session.
 
 mod access;
 mod append;

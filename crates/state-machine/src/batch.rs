@@ -1,6 +1,6 @@
-//! Applies entries in batches: later entries see earlier ones, and all are committed at once.
+//! Applies entries in batches: later entries see earlier ones, and the caller commits all at once.
 //!
-//! It must not commit. Invariant: the batch's size changes neither responses nor the digest.
+//! Invariant: the batch's size changes neither responses nor the digest.
 
 use alluvium_stdx::invariant;
 use alluvium_types::{Envelope, LogIndex, Response};

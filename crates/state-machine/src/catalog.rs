@@ -1,8 +1,7 @@
-//! Typed reads of the metadata, as of an index: what engine, query, materialize and apply itself
-//! ask.
+//! Typed reads of the metadata as of an index, for the engine, queries, jobs and apply itself.
 //!
-//! It must not change anything or cache. Invariant: an answer depends on the view and the index
-//! alone. `at` is the index to read as of; pass [`LogIndex::MAX`] for the latest.
+//! A result depends only on the view and the index, and nothing is cached. `at` is the index to
+//! read as of; pass [`LogIndex::MAX`] for the latest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;

@@ -1,6 +1,7 @@
-//! The store of tests and the simulator: metadata in memory, with the same digest as on disk.
+//! An in-memory metadata store for tests and the simulator, with the same results and digest as
+//! RocksDB.
 //!
-//! It must not differ from RocksDB in any answer. Invariant: a key's versions ascend.
+//! Invariant: a key's versions ascend.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};

@@ -1,8 +1,8 @@
-//! A view with changes on top that are not committed yet: an entry sees those before it in its
-//! batch, and a command sees its own.
+//! A view with uncommitted changes on top: an entry sees those before it in its batch, and a
+//! command sees its own.
 //!
-//! It must not decide anything. Invariant: reads at or above every pruned floor answer as the base
-//! would after the same changes were committed one by one.
+//! Invariant: a read at or above every pruned floor returns what the base would after committing
+//! the same changes one by one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! Bugs that are planted to prove that they are found, as far as they are more than a line at their place.
+//! Injected bugs that prove the tests find them, where they take more than one line.
 //!
-//! It must not do anything while they sleep. Invariant: then each function is what the code would say without it.
+//! While its bug is disabled, each function behaves as the correct code does.
 
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::Field;

@@ -1,7 +1,7 @@
-//! Which log entries a state refers to: those that hold rows which are in no file yet.
+//! The log entries that a state refers to: those with unsealed rows.
 //!
-//! It must not look at a store, which goes on while its snapshot is written: the rows of the snapshot alone tell.
-//! Invariant: what it finds is a function of the rows, so every node finds the same for the same state.
+//! They are computed from the rows of a snapshot alone, because the store advances while its
+//! snapshot is written. Every node therefore finds the same for the same state.
 
 use std::collections::BTreeSet;
 use std::io::Read;

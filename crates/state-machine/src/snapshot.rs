@@ -1,7 +1,7 @@
 //! The snapshot stream: every stored version, in checksummed chunks, with a footer that proves it
-//! is whole.
+//! complete.
 //!
-//! Layout in `docs/internals/formats/snapshot.md`. It must not depend on the store that wrote it. Invariant:
+//! The layout, in `docs/internals/formats/snapshot.md`, is the same for every store. Invariant:
 //! rows ascend strictly, and a reader returns only after their digest equals the footer's.
 
 use std::io::{Read, Write};

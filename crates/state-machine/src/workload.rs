@@ -1,7 +1,6 @@
-//! Random command sequences for tests of stores and clusters: seeded, and aimed at what is there.
+//! Random command sequences for tests of stores and clusters, which mostly name objects that exist.
 //!
-//! It must not be used in production. Invariant: the same seed and the same states give the same
-//! commands.
+//! The same seed and the same states give the same commands.
 
 use alluvium_stdx::Prng;
 use alluvium_types::{

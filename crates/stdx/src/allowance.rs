@@ -1,6 +1,6 @@
-//! What the system grants this process.
+//! The resource limits of this process.
 //!
-//! It must not exceed what an administrator allows. Invariant: a limit is only ever raised.
+//! A limit is only ever raised, and never beyond what the administrator allows.
 
 use std::io;
 

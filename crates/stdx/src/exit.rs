@@ -1,6 +1,6 @@
-//! The end of the process.
+//! Hooks that run when the process exits.
 //!
-//! It must not end it. Invariant: hooks run in the reverse order of their registration, as the destructors of C++ do, and among them.
+//! They run in reverse order of registration, interleaved with the destructors of C++ statics.
 
 /// Has `hook` run when the process exits, on the thread that ends it, while the others still run.
 ///

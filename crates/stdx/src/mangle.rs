@@ -1,6 +1,6 @@
-//! Bytes that nobody wrote, for the tests of what reads bytes from a disk, a network or a person.
+//! Mutated inputs, for tests of code that parses bytes from a disk, a network or a user.
 //!
-//! It must not be used in production. Invariant: a corpus and a seed give the same inputs on every machine.
+//! A corpus and a seed give the same inputs on every machine.
 
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};

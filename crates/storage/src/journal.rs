@@ -1,7 +1,8 @@
-//! What became of the requests to buckets: each failure, and how many there were in each minute.
+//! The journal of requests to buckets: each failure, and the counts of each minute.
 //!
-//! It must not hold up a request, or keep a secret. Invariants: it never has more than [`FAILURES_MAX`] failures and [`MINUTES_MAX`]
-//! minutes of a bucket; an answer that says what is true of an object, such as that it is not there, is no failure.
+//! It never delays a request, and holds no secrets. It keeps at most [`FAILURES_MAX`] failures and
+//! [`MINUTES_MAX`] minutes of a bucket. A response that states a fact about an object, such as "not
+//! found", is no failure.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

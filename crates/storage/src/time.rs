@@ -1,6 +1,4 @@
-//! Waiting: by tokio's clock, or by the simulator's.
-//!
-//! It must not wait by itself. Invariant: whoever waits in this crate waits by one clock.
+//! The timers of this crate: tokio's, or the simulator's. Every wait uses them.
 
 #[cfg(simulation)]
 pub(crate) use alluvium_simulated_runtime::time::{sleep, timeout};

@@ -1,6 +1,7 @@
-//! A store whose requests are taken note of.
+//! An object store that records its requests in the journal.
 //!
-//! It must not change a request or an answer. Invariant: each request ends in the journal once, also one whose answer breaks off.
+//! Requests and responses pass unchanged. Each request is recorded once, even if its response is
+//! cut off.
 
 use std::collections::VecDeque;
 use std::fmt;

@@ -1,7 +1,7 @@
-//! Who may do what, as the log keeps it.
+//! Users and privileges, as the log stores them.
 //!
-//! It must not hold a secret: what is kept of one is enough to check it, and not to say it. Invariant: a role on a dataset is one on
-//! that life of it, so that a dataset which has its name later is nobody's by accident.
+//! Only verifiers of secrets are stored. A role on a dataset applies to that incarnation, so a
+//! later dataset of the same name does not inherit it.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,7 +1,7 @@
-//! Buckets that all nodes see, as the log keeps them.
+//! Shared buckets, as the log stores them.
 //!
-//! It must not hold a key: where each node finds one is said, and no more. Invariant: no text of a place is longer than a record has
-//! room for.
+//! The log has no credentials, only where each node finds them. Every text of a location fits a
+//! metadata record.
 
 use bincode::{Decode, Encode};
 

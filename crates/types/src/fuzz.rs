@@ -1,7 +1,7 @@
-//! What the fuzz targets call, and a test with a seed in every run: one function for each way in.
+//! Entry points for the fuzz targets and for a seeded test: one function for each kind of input.
 //!
-//! It must not be called in production: it panics when a promise is broken, which is how a search finds that. Invariant:
-//! each function says whether it took the bytes, and what it took encodes to the same bytes again.
+//! Each returns whether it accepted the bytes, and panics unless accepted input encodes to the same
+//! bytes again. They are not for production.
 
 use std::fmt::{Debug, Display};
 use std::str::FromStr;

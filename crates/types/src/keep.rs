@@ -1,7 +1,7 @@
-//! How a dataset is kept, and what users keep in buckets beside datasets.
+//! Commands for the location and pinning of a dataset's files, and for blobs.
 //!
-//! It must not hold bytes of a file: they are in a bucket, and the log says which they are. Invariant: a name that passes
-//! [`Blob::check_name`] has no part that a path could go up by.
+//! The log only identifies files; their bytes are in a bucket. A name that passes
+//! [`Blob::check_name`] has no segment that leads to a parent directory.
 
 use bincode::{Decode, Encode};
 

@@ -1,6 +1,6 @@
-//! What went wrong, as far as a caller must know to go on.
+//! Error kinds: what a caller must know to handle an error.
 //!
-//! It must not have a kind for which callers would do nothing else. Invariant: a name never changes.
+//! Each kind calls for a different reaction. Their names are stable.
 
 /// The kinds of errors that every protocol maps (one table: `docs/reference/errors.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

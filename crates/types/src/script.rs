@@ -1,7 +1,6 @@
 //! The scripts that dataset names may be written in, and which letters look like those of another.
 //!
-//! It must not try to know all of Unicode: a letter of a script that is not listed is refused. Invariant: the
-//! ranges of two scripts do not meet.
+//! A letter of an unlisted script is refused. The ranges of the scripts are disjoint.
 
 /// A script whose letters names may have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

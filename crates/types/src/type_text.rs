@@ -1,7 +1,7 @@
-//! Types as people write them: the texts that `Display` writes, and the usual other names.
+//! Parses type names: the texts that `Display` writes, and common aliases.
 //!
-//! It must not follow a text deeper than a schema may nest: it comes from outside. Invariant: what a type displays
-//! is read back as that type, unless it has a struct in it.
+//! The input is untrusted, so its nesting is limited to that of a schema. Every type without a
+//! struct in it parses back from its display.
 
 use crate::limits::NESTING_MAX;
 use crate::{DataType, Field, FieldId, TimeUnit};

@@ -1,7 +1,7 @@
-//! Views: what is shown of a dataset, as the log keeps it.
+//! Views of a dataset, as the log stores them.
 //!
-//! It must not hold an expression that nobody checked. Invariant: a view shows the columns that were named when it was made, and no
-//! column that came later.
+//! They hold only validated expressions. A view shows the columns that were named at its creation,
+//! and none that was added later.
 
 use bincode::{Decode, Encode};
 

@@ -1,11 +1,12 @@
-//! W2: transactions that append to lists and read them, against strict serializability.
+//! W2: transactions that append to lists and read them, checked for strict serializability.
 //!
-//! The method is that of Kingsbury and Alvaro, "Elle: inferring isolation anomalies from experimental
-//! observations" (2020): values are unique, so a list that was read tells the order of the appends to it; the
-//! orders tell which transaction depends on which; and a cycle of dependencies is an anomaly of Adya,
-//! "Weak consistency: a generalized theory" (1999). Cycles are found as components: Tarjan (1972).
+//! The method is that of Kingsbury and Alvaro, "Elle: inferring isolation anomalies from
+//! experimental observations" (2020): values are unique, so a read of a list shows the order of the
+//! appends to it; the orders give the dependencies between transactions; and a cycle of
+//! dependencies is an anomaly of Adya, "Weak consistency: a generalized theory" (1999). Cycles are
+//! found as strongly connected components: Tarjan (1972).
 //!
-//! It must not assume an order that no read shows. Invariant: evidence names transactions whose answers
+//! Only orders that a read shows are used, so the evidence names transactions whose results
 //! contradict each other, whatever else happened.
 
 mod cycles;

@@ -1,7 +1,7 @@
 //! W4: transfers between accounts. The total never changes, and no balance is below zero.
 //!
-//! It must not ask which transfers took effect: the model for that is [`Bank`], for the search. Invariant: each
-//! read is judged on its own.
+//! Each read is checked on its own. Which transfers took effect is left to the search, with the
+//! model [`Bank`].
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -1,7 +1,6 @@
-//! What clients ask for and what they are told: the functions of every workload, with typed arguments.
+//! Requests and replies: the functions of every workload, with typed arguments.
 //!
-//! It must not know how an answer is checked. Invariant: [`Call::accepts`] is the only table of which
-//! reply belongs to which call.
+//! [`Call::accepts`] is the only table of which reply belongs to which call.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,5 @@
-//! The sets of voters that a log has one after another: two that follow each other must not be able to decide
-//! without each other.
-//!
-//! It must not know how members are changed. Invariant: a pair whose majorities can be apart is named.
+//! The successive voter sets of a log. Reports each consecutive pair that can have disjoint
+//! majorities.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
-//! Histories: what each client called, when, and what it was told.
+//! Histories: what each client called, when, and with what result.
 //!
-//! A history is a list of events, and pairs of them are operations. It must not judge answers. Invariant:
-//! a [`History`] that exists is well formed: a process has one call outstanding, does nothing after
-//! an ambiguous outcome, time does not go back, and each answer is of the kind that its call has.
+//! A history is a list of events, and pairs of them are operations. Invariant: a [`History`] is
+//! well formed: a process has one call outstanding, does nothing after an ambiguous outcome, time
+//! does not go back, and each reply is of the kind that its call has.
 
 mod edn;
 mod jsonl;

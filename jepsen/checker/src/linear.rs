@@ -1,12 +1,12 @@
-//! Linearizability: is there one order of the operations that explains every answer?
+//! Linearizability: the search for one order of the operations that explains every result.
 //!
-//! The search is that of Wing and Gong, "Testing and verifying concurrent objects" (1993), with the memory of
-//! Lowe, "Testing for linearizability" (2017). Each subject (register, row, dataset) is searched on its
-//! own: Horn and Kroening, "Faster linearizability checking via P-compositionality" (2015), show that
-//! the whole is linearizable if every part is.
+//! The search is that of Wing and Gong, "Testing and verifying concurrent objects" (1993), with the
+//! memoization of Lowe, "Testing for linearizability" (2017). Each subject (register, row, dataset)
+//! is searched on its own: Horn and Kroening, "Faster linearizability checking via
+//! P-compositionality" (2015), show that the whole is linearizable if every part is.
 //!
-//! It must not give up as valid: a search that runs out of its budget is [`Verdict::Unknown`]. Invariant: an
-//! ambiguous operation may be placed anywhere after its invocation, or nowhere.
+//! A search that exhausts its budget is [`Verdict::Unknown`]. An ambiguous operation may be placed
+//! anywhere after its invocation, or nowhere.
 
 mod datasets;
 mod placed;

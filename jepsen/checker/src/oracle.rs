@@ -1,8 +1,8 @@
-//! The second opinion: the log itself says in which order writes took effect, and at which index each read was
-//! served. So nothing is searched for, and a history is replayed in one pass.
+//! The second checker: the log gives the order of the writes and the index of each read, so a
+//! history is replayed in one pass, without a search.
 //!
-//! It must not replace the black box: a store that lies about its indexes would pass. Invariant: both must
-//! come to the same verdict, and [`Agreement`] says when they do not.
+//! It complements the black-box checker, because a store that reports false indexes would pass it.
+//! [`Agreement`] reports when their verdicts differ.
 
 mod keyed;
 mod lists;

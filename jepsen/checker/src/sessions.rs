@@ -1,8 +1,8 @@
 //! W6: a counter that each command of a session increments once, however often it is sent.
 //!
-//! The counter is bounded from below by what was acknowledged and by what was seen before, and from above by
-//! what was ever sent. It must not count sends. Invariant: a command is one (session, sequence); its effect
-//! lies between its first send and its first acknowledgement.
+//! The counter is bounded from below by what was acknowledged and by what was seen before, and from
+//! above by the commands that were ever sent. A command is one (session, sequence); its effect lies
+//! between its first send and its first acknowledgement.
 
 mod commands;
 

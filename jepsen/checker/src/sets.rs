@@ -1,12 +1,13 @@
 //! W3: sets to which each element is added once, and from which it is deleted at most once.
 //!
-//! Every scan has an interval that its effect lies in: between call and answer, and narrowed by what it saw.
-//! What was in the set before a scan's interval and was not deleted must be in it; what was deleted before
-//! must not. The idea is that of Jepsen's set-full checker, with deletes; the rules are our own.
+//! The effect of every scan lies in an interval: between call and reply, and narrowed by what it
+//! saw. What was in the set before that interval and was not deleted must be in the scan; what was
+//! deleted before must not. The idea is that of Jepsen's set-full checker, with deletes; the rules
+//! are our own.
 //!
-//! It must not search. So it sees every anomaly of one element, and of pairs of elements that are never
-//! deleted; an order of deletes that two scans see differently is left to the log's order. Invariant: a
-//! bound of an interval holds in every order that explains the answers.
+//! There is no search. So it finds every anomaly of one element, and of pairs of elements that are
+//! never deleted; deletes that two scans see in different orders are left to the check by the log's
+//! order. Invariant: a bound of an interval holds in every order that explains the results.
 
 mod members;
 mod scans;

@@ -1,7 +1,7 @@
-//! What a checker says in the end, and how several sayings become one.
+//! The verdict of a checker, and how several are merged.
 //!
-//! It must not turn doubt into confidence. Invariant: merging never makes [`Verdict::Valid`] of anything
-//! but valid parts, and no parts are [`Verdict::Unknown`].
+//! A merge is [`Verdict::Valid`] only if all of its parts are, and [`Verdict::Unknown`] if it has
+//! none.
 
 use std::fmt;
 

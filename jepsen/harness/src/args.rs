@@ -1,6 +1,6 @@
-//! What can be said on the command line.
+//! The command line, which is the only input of a run.
 //!
-//! It must not read anything else. Invariant: the same arguments are the same run, as far as chance goes.
+//! The same arguments give the same random choices.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
-//! Calls of the public API, each with a deadline, each tried once.
+//! Calls of the public API, each with a deadline.
 //!
-//! It must not retry: an answer that is lost is what the histories are about. Invariant: a call returns within
-//! its deadline and a grace, whatever the server or the network does.
+//! None is retried, because the histories must show lost responses. A call returns within its
+//! deadline and a grace period, whatever the server or the network does.
 
 use std::future::Future;
 use std::time::Duration;

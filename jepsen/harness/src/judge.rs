@@ -1,8 +1,8 @@
-//! What the checkers say of what was recorded.
+//! Runs the checkers on the recorded histories.
 //!
-//! Each book is judged twice: from outside, and by the order of the log. It must not decide what the run as a whole
-//! is: that is `verdict`. Invariant: a disagreement of the two, a budget that ran out, and a book that is not well
-//! formed are doubts, never passes.
+//! Each book is checked twice: as a black box, and by the order of the log. A disagreement of the
+//! two, an exhausted budget and a malformed book are inconclusive, never passes. `verdict` combines
+//! the findings of a run.
 
 use alluvium_checker::bank::Bank;
 use alluvium_checker::configs::{self, Config};

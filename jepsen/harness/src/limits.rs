@@ -1,6 +1,6 @@
-//! How long, how many and how large: the numbers of a run that nobody chooses on the command line.
+//! The fixed durations, counts and sizes of a run.
 //!
-//! It must not hold what a seed decides. Invariant: a history stays small enough for its checker.
+//! They keep a history small enough for its checker.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! The model of the questions of W7 and W8: rows as the log says they are at an index.
+//! The model for the queries of W7 and W8: the rows at an index, from the log alone.
 //!
-//! It must not read the dataset. Invariant: a row is visible at an index if it came at or below it and nothing at or
-//! below it, and above the row, hid its id.
+//! A row is visible at an index if it was added at or below it, and no later entry at or below it
+//! hid its id.
 
 use std::collections::BTreeMap;
 

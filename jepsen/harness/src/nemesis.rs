@@ -1,7 +1,7 @@
-//! Does the faults of a schedule, one after the other, and keeps the record of what was seen.
+//! Injects the faults of a schedule in turn, and records those that were observed.
 //!
-//! It must not count what was not observed. Invariant: a fault is healed, and the cluster together again, before the
-//! next one begins, so that never more is broken at once than one mode breaks.
+//! A fault is healed, and the cluster has recovered, before the next one begins, so only one mode
+//! is active at a time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::str::FromStr;

@@ -1,7 +1,8 @@
-//! Does the harness bite? Each planted bug in turn, with the workloads and faults that should catch it.
+//! Proves that the harness finds bugs: runs each injected bug with the workloads and faults that
+//! should catch it.
 //!
-//! It must not be satisfied with less than all. Invariant: a bug counts as caught only when its run is INVALID, and that by
-//! a judge who sees what this bug does: another one may have been wrong.
+//! All must be caught. A bug counts as caught only when its run is INVALID by a checker that can
+//! see its effect, because another checker may have been wrong.
 
 use std::path::Path;
 use std::process::Command;

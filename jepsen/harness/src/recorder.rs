@@ -1,8 +1,8 @@
-//! What clients did and saw, as it happens: the only writer of histories.
+//! Records the calls and results of clients: the only writer of histories.
 //!
-//! A part of a workload that is judged on its own (a bank, a set, a few registers) is a book. It must not judge.
-//! Invariant: within a book time does not go back, and a process id that had an ambiguous outcome is never given
-//! out again.
+//! A book is a part of a workload that is checked on its own (a bank, a set, a few registers).
+//! Invariant: within a book time does not go back, and a process id that had an ambiguous outcome
+//! is never reused.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
-//! What a run leaves behind: the table, `results.json`, the histories and the timeline.
+//! The output of a run: the table, `results.json`, the histories and the timeline.
 //!
-//! It must not change a finding. Invariant: whatever is shown is in the results too.
+//! Every finding that is shown is also in the results, unchanged.
 
 use std::collections::BTreeMap;
 use std::fs::File;

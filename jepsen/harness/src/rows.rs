@@ -1,6 +1,4 @@
-//! Rows of whole numbers, to and from Arrow: every workload's datasets have no other columns.
-//!
-//! It must not know a workload. Invariant: what is encoded and decoded is the same rows in the same order.
+//! Converts rows of integers to and from Arrow, in order. The workloads use no other column type.
 
 use std::sync::Arc;
 

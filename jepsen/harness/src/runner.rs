@@ -1,7 +1,7 @@
 //! A run from its boot to its verdict, phase by phase.
 //!
-//! It must not judge histories. Invariant: whatever happens in a phase, the faults are healed, the clients are dismissed
-//! and what they recorded is judged.
+//! Whatever happens in a phase, the faults are healed, the clients are stopped and their histories
+//! are checked.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

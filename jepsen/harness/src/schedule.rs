@@ -1,7 +1,7 @@
-//! Which fault when: drawn from a seed, and such that every selected one has its turn.
+//! The schedule of faults, generated from a seed.
 //!
-//! It must not know whether a fault can be done. Invariant: the first round has every selected mode once, and a
-//! round is never left out, however short the time is.
+//! The first round has every selected mode once, and no round is left out, however short the run
+//! is.
 
 use std::time::Duration;
 

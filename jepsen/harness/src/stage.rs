@@ -1,7 +1,6 @@
-//! Where clients act: the nodes, the pace, and when to stop; and one client's way through it.
+//! The environment of clients: the nodes, the pace and when to stop; and the state of one client.
 //!
-//! It must not know a workload. Invariant: a client has one call under way, and goes on as another process after
-//! an ambiguous outcome.
+//! A client has one call in flight, and continues as another process after an ambiguous outcome.
 
 use std::cell::Cell;
 use std::future::Future;

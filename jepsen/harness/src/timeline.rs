@@ -1,6 +1,7 @@
-//! The timeline of a run as one static page: a lane for each node, with calls in slices of time and faults above.
+//! The timeline of a run as one static page: a lane for each node, with calls in slices of time and
+//! faults above.
 //!
-//! It must not fetch anything. Invariant: every text in it is escaped.
+//! The page is self-contained, and every text in it is escaped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

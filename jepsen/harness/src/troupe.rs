@@ -1,7 +1,7 @@
-//! The clients' thread: it does what the runner says, phase by phase, and hands over what was recorded.
+//! The clients' thread: runs the phases that the runner requests, and returns what was recorded.
 //!
-//! It must not know the world. Invariant: one phase at a time; a phase that the clients cannot end is bounded by
-//! their deadlines.
+//! It runs one phase at a time. The deadlines of the calls bound a phase that the clients cannot
+//! finish.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! What a run is, from everything that was found in it.
+//! The verdict of a run, from all of its findings.
 //!
-//! It must not turn a doubt into a pass, or a doubt into an anomaly. Invariant: an anomaly outweighs everything, a
-//! doubt everything but an anomaly, and a run of which a part was skipped is no pass.
+//! An anomaly outweighs everything, and an inconclusive finding everything but an anomaly. A run of
+//! which a part was skipped is no pass.
 
 use serde::Serialize;
 

@@ -1,8 +1,8 @@
 //! The thread that follows the logs of all nodes, from the boot to the end of a run.
 //!
-//! Nodes purge what is old, and clients, phases and faults keep nobody of it waiting: each node is asked on its own, again
-//! and again, from where it was read last. It must not decide what the logs say: that is `witness`. Invariant: a member
-//! whose log was not read up to the end is named.
+//! Nodes purge old entries, so it polls each node independently of clients, phases and faults, from
+//! where it last read. It reports a member whose log was not read to the end. `witness` interprets
+//! the logs.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

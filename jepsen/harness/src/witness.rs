@@ -1,9 +1,10 @@
-//! The log as a witness: where each write is, by the name that its client gave it.
+//! The log as a witness: the index of each write, by the name that its client gave it.
 //!
-//! Every node shows its own log, and each keeps only the end of it: what one has purged, or cannot show because it is
-//! away or new, is known from another. Every acknowledged write must be in it, at the index that was told, and nowhere
-//! else; and what one node has committed at an index is there on every node, for ever. It must not take an entry for an
-//! effect: apply may have refused it. Invariant: a log of which a part was shown by nobody proves nothing.
+//! Each node keeps only the end of its log: what one has purged, or cannot show because it is down
+//! or new, is known from another. Every acknowledged write must be in the log at the reported index
+//! and nowhere else, and an entry that one node has committed is the same on every node, for ever.
+//! An entry does not imply an effect, because apply may have rejected it. A log with a part that no
+//! node has shown proves nothing.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry as Slot;

@@ -1,7 +1,7 @@
-//! What clients do: one module for each workload, W1 to W8.
+//! The workloads of clients: one module for each, W1 to W8.
 //!
-//! Each fills books with operations of one kind, reads everything of its books through every node at the end, and
-//! says which judges its books get. It must not judge. Invariant: the books of a workload begin with its name.
+//! Each fills books with operations of one kind, reads all of its books through every node at the
+//! end, and names the checkers for them. The names of a workload's books begin with its own.
 
 use std::cell::Cell;
 

@@ -1,7 +1,7 @@
-//! The workload of a log alone, and what it must leave behind.
+//! The workload of a standalone log, and what it must leave behind.
 //!
-//! It must not look into the log to know what is in it. Invariant: of what was under way when the log ended, a part from
-//! the front is there.
+//! The expected contents are computed without reading the log. Of the writes that were in flight
+//! when the log ended, a prefix is there.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,6 +1,5 @@
-//! Tells the sources of `alluvium-raft` and `alluvium-peer` that they are in a simulator.
-//!
-//! It must not do anything else. Invariant: no package of the product sets this.
+//! Compiles the sources of `alluvium-raft` and `alluvium-peer` for the simulator. No package of the
+//! product sets this configuration.
 
 fn main() {
     println!("cargo::rustc-cfg=simulation");

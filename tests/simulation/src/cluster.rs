@@ -1,7 +1,7 @@
 //! One run: the event loop over processes, disks, the wire and clients.
 //!
-//! It must not look into a node where a log or a state tells the same. Invariant: time moves on only when no task is ready,
-//! or by what a task costs, so that faults come between any two steps.
+//! It observes logs and states rather than the internals of nodes. Time advances only when no task
+//! is ready, or by the cost of a task, so that faults can come between any two steps.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,8 @@
-//! What must hold at every moment, one file each; ids are explained in `docs/internals/invariants.md`.
+//! What must hold at every moment, one file each; ids are explained in
+//! `docs/internals/invariants.md`.
 //!
-//! They are judged by what stands in logs and states, never by what a node says of itself. It must not change anything.
-//! Invariant: what is judged once is judged the same for every node.
+//! The checks only read logs and states, and never rely on what a node reports of itself. Every
+//! node is held to the same result.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,6 +1,6 @@
-//! What is left out of a seed's run, so that a failure is seen with little around it.
+//! What is left out of a seed's run, to minimize a failure.
 //!
-//! It must not add anything. Invariant: it is written as arguments of the command, and read back from them.
+//! It round-trips through the arguments of the command.
 
 use std::collections::BTreeSet;
 use std::fmt;

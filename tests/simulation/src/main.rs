@@ -1,6 +1,6 @@
-//! The command: runs seeds, and says how to run one that failed again.
+//! The command: runs seeds, and prints how to reproduce one that failed.
 //!
-//! It must not decide what a failure is. Invariant: it ends with an error exactly when a seed has failed.
+//! It exits with an error exactly when a seed has failed.
 
 use std::cmp::Reverse;
 use std::io::{self, Write as _};

@@ -1,8 +1,9 @@
-//! Object stores of the simulated machines: each node's own, and one that all see.
+//! Object stores of the simulated machines: each node's own, and a shared one.
 //!
-//! A call takes time before it has its effect, and again before it is answered, so that whoever calls can end in between. What may fail
-//! of the common one is the product's `FaultStore`. It must not judge: it notes what is put and deleted. Invariant: an object is there whole
-//! or not at all, but for data files whose uploads are told to break off.
+//! A call takes time before its effect, and again before its response, so that the caller can crash
+//! in between. The product's `FaultStore` injects the failures of the shared one. Puts and deletes
+//! are recorded for the checkers. An object is complete or absent, except for data files whose
+//! uploads are made to break off.
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

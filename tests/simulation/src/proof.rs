@@ -1,7 +1,8 @@
-//! Does the simulator bite? Each bug that is planted in this build must be found, by an invariant that speaks of it.
+//! Proves that the simulator finds bugs: each injected bug of this build must violate an invariant
+//! that concerns it.
 //!
-//! It must not count what fails without the bug, too. Invariant: a plant is caught by the lowest seed that shows it, however many
-//! run side by side.
+//! A seed that also fails without the bug does not count. The lowest seed that shows a bug is
+//! reported, however many run in parallel.
 
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
-//! What happened, in order: as a hash always, and as text when that is asked for.
+//! The events of a run, in order: always as a hash, and as text on request.
 //!
-//! It must not hold what differs between two runs of a seed, as addresses and paths do. Invariant: equal runs have equal
-//! traces.
+//! Equal runs have equal traces, so it holds no addresses or paths.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,6 +1,5 @@
-//! Says to the sources of `alluvium-storage` that they are in the simulator.
-//!
-//! It must not do anything else. Invariant: only the simulator's packages set this.
+//! Compiles the sources of `alluvium-storage` for the simulator. No package of the product sets
+//! this configuration.
 
 fn main() {
     println!("cargo::rustc-cfg=simulation");

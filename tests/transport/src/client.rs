@@ -1,6 +1,7 @@
-//! Who writes and reads at a node: what only the leader may do is sent there, as the engine does.
+//! A client that writes and reads at a node, and forwards to the leader as the engine does.
 //!
-//! It must not try an append again, so that a transport which does is seen. Invariant: only a refusal counts as one.
+//! It never retries an append, so that a transport which does is detected. Only an explicit refusal
+//! counts as a failure.
 
 use std::cell::RefCell;
 use std::time::Duration;

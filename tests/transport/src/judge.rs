@@ -1,6 +1,7 @@
-//! What clients were told and what nodes applied, judged by INV-R5 and INV-R7 to INV-R9 of `docs/internals/invariants.md`.
+//! Checks the responses to clients and the entries that nodes applied against INV-R5 and INV-R7 to
+//! INV-R9 of `docs/internals/invariants.md`.
 //!
-//! It must not ask a node. Invariant: every append has a number of rows that no other one has, by which the state tells of it.
+//! Every append has a unique number of rows, which identifies it in the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,6 +1,6 @@
-//! A machine: its disk, and the process that turmoil starts on it again and again.
+//! A machine: its disk, and the process that turmoil restarts on it.
 //!
-//! It must not know which faults there are. Invariant: a process finds what the one before it synced.
+//! A process finds what the one before it synced.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;

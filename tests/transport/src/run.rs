@@ -1,6 +1,6 @@
-//! One run: a cluster is made, suffers faults, and must come together without them.
+//! One run: a cluster is bootstrapped, suffers faults, and must converge once they end.
 //!
-//! It must not harm what a disk has synced. Invariant: the same seed gives the same events.
+//! Synced data is never lost. The same seed gives the same events.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;

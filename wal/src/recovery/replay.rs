@@ -1,7 +1,6 @@
-//! Replaying records: what they leave of each stream, and how far the log is known to be durable.
+//! Replays records to find the state of each stream, and how far the log is known to be durable.
 //!
-//! It must not write. Invariant: the state after n records is the same whichever process replays
-//! them.
+//! It only reads. Invariant: the state after n records is the same whichever process replays them.
 
 use std::collections::VecDeque;
 

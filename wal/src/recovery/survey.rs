@@ -1,7 +1,6 @@
-//! Taking stock of the directory: which files are there, whose they are, and which segments follow
-//! each other.
+//! Lists the directory: its files, the log that they belong to, and the chain of segments.
 //!
-//! It must not write. Invariant: the segments that it returns have consecutive numbers and fitting
+//! It only reads. Invariant: the segments that it returns have consecutive numbers and matching
 //! headers.
 
 use std::sync::Arc;

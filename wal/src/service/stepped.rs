@@ -1,7 +1,7 @@
-//! The service without its threads: whoever drives it says when the disk works.
+//! The service without its threads: the caller decides when the disk works.
 //!
-//! The simulator does, so that one thread is enough and the same seed gives the same run. It must not wait. Invariant:
-//! each step does what one round of the service's threads does.
+//! The simulator uses it to run on one thread, so that a seed reproduces a run. A step never
+//! blocks, and does what one round of the service's threads does.
 
 use std::sync::Arc;
 

@@ -1,11 +1,10 @@
-//! A disk that behaves as badly as disks may, from a seed: the other real implementation of
+//! A simulated disk with the worst behavior that real ones may have: the second implementation of
 //! [`Storage`].
 //!
 //! What was written but not synced is in its cache: [`SimDisk::crash`] keeps any subset of those
 //! sectors, in any order, and of the names that were not synced. [`Faults`] adds failures to chosen
-//! operations. Everything it does follows from the seed and the calls. It must not read the clock
-//! or touch a file. Invariant: what was synced with success is there after a crash, unless a fault
-//! says that the sync lies.
+//! operations. It uses no clock and no file, so everything follows from the seed and the calls.
+//! Invariant: what was synced successfully survives a crash, unless a fault makes the sync lie.
 
 use std::io::{self, IoSlice};
 use std::sync::atomic::{AtomicU64, Ordering};

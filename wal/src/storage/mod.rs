@@ -1,11 +1,10 @@
-//! The seam to the disk: the few operations that the log needs, with what each promises after a
-//! power cut.
+//! The interface to the disk: the few operations that the log needs, with what each guarantees
+//! after a power cut.
 //!
-//! Three implementations: [`FsStorage`](fs::FsStorage), the simulator's
-//! [`SimDisk`](crate::sim::SimDisk), and changes in memory over either of them. All pass the suite
-//! in `suite.rs`. It must not know records or segments. Invariant: bytes are durable when
-//! `sync_data` returned success after their write, and a name is durable when `sync_dir` returned
-//! success after it was given; nothing else is.
+//! There are three implementations: [`FsStorage`](fs::FsStorage), the simulator's
+//! [`SimDisk`](crate::sim::SimDisk), and an in-memory overlay on either. All pass the suite in
+//! `suite.rs`. Invariant: bytes are durable once `sync_data` has succeeded after their write, and a
+//! name once `sync_dir` has succeeded after it was given; nothing else is.
 
 use std::fmt::Debug;
 use std::io::{self, IoSlice};

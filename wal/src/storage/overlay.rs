@@ -1,8 +1,8 @@
-//! A directory as it would be after writes that are kept in memory: what lies below is only read.
+//! A directory with an in-memory overlay of writes; the storage below is only read.
 //!
-//! It lets opening do all that it does, mending included, on a log that must not change. It must
-//! not pass a write, a lock or a sync on. Invariant: a page is kept here only while it differs from
-//! what lies below, so preparing files of zeros and writing the same bytes again cost no memory.
+//! It lets recovery run in full, repairs included, on a log that must not change: no write, lock or
+//! sync reaches the storage. A page is kept only while it differs from the one below, so preparing
+//! files of zeros and writing the same bytes again cost no memory.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, IoSlice};

@@ -1,7 +1,7 @@
-//! A cluster of Alluvium on loopback: real processes of the released program, called through its public API.
+//! An Alluvium cluster on loopback: processes of the release binary, called through the public API.
 //!
-//! It must not be tuned: the nodes run as `alluvium dev` starts them. Invariant: no process of it is left when the
-//! cluster is dropped.
+//! The nodes are not tuned: they run as `alluvium dev` starts them. Dropping the cluster stops all
+//! of its processes.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

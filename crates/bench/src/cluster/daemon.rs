@@ -1,7 +1,6 @@
-//! A process of a node, which does not outlive its owner.
+//! A node's process, which does not outlive its owner.
 //!
-//! It must not be found by name: only the process that was started here is ended. Invariant: dropping it kills the
-//! process and waits for its end.
+//! Dropping it kills the process by its handle, never by name, and waits for it to exit.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

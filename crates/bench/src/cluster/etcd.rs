@@ -1,7 +1,7 @@
-//! A cluster of etcd on loopback.
+//! An etcd cluster on loopback.
 //!
-//! It must not be tuned: fsync stays on and the timers are those of Alluvium. Invariant: no process of it is left when
-//! the cluster is dropped.
+//! It is not tuned: fsync stays on, and the timers are those of Alluvium. Dropping the cluster
+//! stops all of its processes.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

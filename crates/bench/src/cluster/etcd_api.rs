@@ -1,6 +1,5 @@
-//! The few messages of etcd's version 3 API that are measured, with the numbers of its published schema.
-//!
-//! It must not grow into a client. Invariant: fields that are not named here are skipped by the decoder.
+//! The messages of etcd's v3 API that the benchmarks use, with the field numbers of its published
+//! schema. The decoder skips all other fields.
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;

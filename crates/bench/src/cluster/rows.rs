@@ -1,6 +1,6 @@
-//! Rows as Arrow streams, made before anything is measured.
+//! Rows as Arrow streams, encoded before the measurement starts.
 //!
-//! It must not know a cluster. Invariant: every stream is whole: a schema, one batch, the end marker.
+//! Each stream is complete: a schema, one batch and the end marker.
 
 use std::sync::Arc;
 

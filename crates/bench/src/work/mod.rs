@@ -1,6 +1,6 @@
-//! What a measuring process does: the work of one contender, then one line of answer.
+//! A measuring process: runs the work of one contender, and prints one line of results.
 //!
-//! It must not compare. Invariant: preparation is not within any timed span.
+//! Preparation is never timed.
 
 mod clients;
 mod log_alluvium;

@@ -1,7 +1,7 @@
 //! Writes the generated code of `crates/proto`: `cargo xtask codegen`.
 //!
-//! It must not be part of an ordinary build: what it makes is committed, and a test here says when that is
-//! old. Invariant: the same proto files give the same bytes on every machine.
+//! The output is committed, so an ordinary build does not run this, and a test here fails when it
+//! is stale. The same proto files give the same bytes on every machine.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
-//! What there is: catalogs, schemas, tables with their columns, and the server itself.
+//! Flight SQL metadata: catalogs, schemas, tables with their columns, and the server.
 //!
-//! It must not know more than SQL tells. Invariant: all tables are those of one index.
+//! It shows only what SQL shows, and lists all tables at one index.
 
 use alluvium_engine::{Caller, Error, Isolation, Node, SqlOptions};
 use arrow::array::{AsArray as _, RecordBatch};

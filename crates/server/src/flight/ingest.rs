@@ -1,6 +1,6 @@
-//! Rows in bulk: `adbc_ingest`.
+//! Bulk ingestion: `adbc_ingest`.
 //!
-//! It must not leave a table without its rows. Invariant: a table that is made, or made anew, comes with all its rows at one index.
+//! A table that is created or replaced appears with all of its rows at one index.
 
 use alluvium_engine::{Caller, Error, Isolation, Node};
 use arrow_flight::sql::server::PeekableFlightDataStream;

@@ -1,7 +1,7 @@
-//! Rows of a client, message by message.
+//! A client's rows, message by message.
 //!
-//! It must not read them itself: each message becomes a whole Arrow stream, which is validated as that of any other protocol.
-//! Invariant: the schema and the dictionaries that came before go with each batch.
+//! Each batch becomes a complete Arrow stream, with the schema and the dictionaries that preceded
+//! it, and is then validated like that of any other protocol.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
-//! The types of SQL that columns have, for drivers that ask.
+//! The SQL types of columns, for drivers that list them.
 //!
-//! It must not name a type that `CREATE TABLE` refuses. Invariant: each has the name that SQL takes.
+//! Each has a name that `CREATE TABLE` accepts.
 
 use arrow_flight::sql::metadata::{XdbcTypeInfo, XdbcTypeInfoData, XdbcTypeInfoDataBuilder};
 use arrow_flight::sql::{Nullable, Searchable, XdbcDataType};

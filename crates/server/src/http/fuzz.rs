@@ -1,6 +1,4 @@
-//! Documents and headers for the fuzz targets: bytes that no client would send.
-//!
-//! It must not be called in production. Invariant: everything is read by what reads it in a call.
+//! Entry points for fuzzing the parsers of request bodies and headers. They are not for production.
 
 use axum::http::header::{ACCEPT, IF_MATCH, IF_NONE_MATCH};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};

@@ -1,6 +1,7 @@
-//! Users: who they are, and what they may do.
+//! Users and their privileges.
 //!
-//! It must not leave a lake without anybody who can change that. Invariant: a role is on everything, or on something that is there.
+//! The last administrator cannot be removed. Invariant: a role is on everything, or on an object
+//! that exists.
 
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::limits::{GRANTS_MAX, SECRETS_MAX, USERS_MAX};

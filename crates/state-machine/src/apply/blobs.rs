@@ -1,6 +1,7 @@
-//! Blobs: what users keep in buckets beside datasets.
+//! Blobs: objects that users store in buckets beside datasets.
 //!
-//! It must not look for the bytes: whoever proposes one has put them. Invariant: a name stands for one object, whose hash is known.
+//! The proposer has written the bytes already. Invariant: a name refers to one object, whose hash
+//! is known.
 
 use alluvium_types::{Blob, BlobChange, Outcome, Rejection};
 

@@ -1,7 +1,7 @@
-//! Buckets: which there are, and where.
+//! Buckets and their locations.
 //!
-//! It must not call a store: whoever proposes a bucket has seen it. Invariant: a bucket that a dataset's files are in, or wait in to be
-//! deleted, stays.
+//! The proposer has checked that a bucket is reachable. Invariant: a bucket cannot be dropped while
+//! it holds a dataset's files, including those that await deletion.
 
 use alluvium_types::limits::BUCKETS_MAX;
 use alluvium_types::{

@@ -1,7 +1,6 @@
 //! The changes of one entry while it is applied, on top of the state before it.
 //!
-//! It must not decide anything. Invariant: mutations leave in the order of their keys, one write a
-//! key.
+//! Invariant: its mutations are in key order, with one write for each key.
 
 use alluvium_types::{
     CommandKind, DatasetKey, DatasetName, Incarnation, LogIndex, Rejection, Response, codec,

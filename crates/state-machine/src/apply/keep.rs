@@ -1,8 +1,9 @@
-//! Keep: where a dataset's files are, and whether they stay in memory.
+//! The `Keep` command: the location of a dataset's files, and whether they are pinned in memory.
 //!
-//! It must not look for a file: whoever proposes a move has seen the copies, or each node fetches its own. Invariants: an attested
-//! file is in the home of its dataset, or can be read in the one before; a dataset never comes back to a home that all nodes see, because a
-//! leader of the past may still be deleting there. So whoever moves one into such a bucket draws a new home in it.
+//! The proposer of a move has verified the copies, or else each node fetches its own. Invariants:
+//! an attested file is at its dataset's location, or readable at the previous one; a dataset never
+//! returns to a shared location, because a former leader may still be deleting there. So each move
+//! into a shared bucket generates a new location.
 
 use alluvium_types::{
     BucketName, DatasetKey, Keep, KeepChange, LogIndex, MoveFault, Outcome, Rejection, bucket_of,

@@ -1,7 +1,7 @@
-//! Transaction: several things at one index, all of them or none.
+//! A transaction: several steps that take effect atomically at one index.
 //!
-//! It must not let a step undo another: whatever happens to a dataset in an entry has one index. Invariant: a dataset gets
-//! rows at most once, and hidden keys at most once, so that no record is written over.
+//! Invariant: a dataset gets rows at most once and hidden keys at most once, because a second step
+//! would overwrite the record of the first.
 
 use std::collections::BTreeSet;
 

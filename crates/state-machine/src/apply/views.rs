@@ -1,7 +1,8 @@
-//! Views: what may be seen of a dataset, under a name of their own.
+//! Views: named subsets of the columns and rows of a dataset.
 //!
-//! It must not let a view lose what it shows: whoever would take that away is refused, and told which views need it.
-//! Invariants: no name is that of a dataset and of a view; a view is over what is there, and never over itself.
+//! A change that removes what a view shows is rejected, with the names of the views that depend on
+//! it. Invariants: no dataset and view share a name; the base of a view exists, and views form no
+//! cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
-//! What the log knows of a written data file.
+//! What the log records of a written data file.
 //!
-//! It must not hold anything that a replica could not find out from the file's bytes alone.
+//! A replica can compute all of it from the file's bytes.
 
 use bincode::{Decode, Encode};
 

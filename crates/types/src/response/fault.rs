@@ -1,6 +1,6 @@
-//! What is wrong with an upload, a file, a move or a column, where a command names one.
+//! The reasons to reject a command that names an upload, a file, a move or a column.
 //!
-//! It must not change the order of what is here: it is in answers that sessions remember. Invariant: a new fault comes last.
+//! Sessions store them in responses, so variants keep their order and a new one comes last.
 
 use bincode::{Decode, Encode};
 

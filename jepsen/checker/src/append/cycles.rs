@@ -1,8 +1,8 @@
 //! Cycles of dependencies, and the class of each.
 //!
-//! It must not report a component twice: its worst cycle speaks for it. Invariant: the class of a cycle is
-//! the strongest promise that it breaks; where a component is too large to look at every edge the class may
-//! be a weaker one, and the verdict is the same.
+//! A component is reported once, by its worst cycle. The class of a cycle is the strongest
+//! guarantee that it breaks. In a component that is too large to examine every edge the class may
+//! be weaker, and the verdict is the same.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,7 +1,6 @@
-//! Who must come before whom: by the orders of the lists, by process, by real time.
+//! The dependencies between transactions: by the orders of the lists, by process, and by real time.
 //!
-//! It must not add an edge for what may not have happened. Invariant: both ends of an edge are transactions
-//! that took effect.
+//! Both ends of an edge are transactions that are known to have taken effect.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,6 @@
-//! A graph of transactions, and its strongly connected components.
+//! A graph of transactions without self-loops, and its strongly connected components.
 //!
-//! It must not recurse: a history is longer than a stack is deep. Invariant: no edge leads from a node to
-//! itself.
+//! The search is iterative, because a long history would overflow the stack.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
 //! The order of the values of each list, as the longest read shows it.
 //!
-//! It must not order values that no read shows. Invariant: every read of a list with an order is a prefix of
-//! that order; a list whose reads contradict each other has none.
+//! Values that no read shows stay unordered. Every read of a list is a prefix of its order; a list
+//! whose reads contradict each other has none.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
-//! What transactions wrote and read, one by one: who appended each value, and what each read saw.
+//! The writes and reads of each transaction: which one appended each value, and what each read saw.
 //!
-//! It must not compare transactions. Invariant: a value is appended to a list by one step of one transaction;
-//! a history that breaks this cannot be traced, and is refused.
+//! Each value is appended to a list by one step of one transaction. Any other history cannot be
+//! traced, and is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 

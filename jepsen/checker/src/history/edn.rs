@@ -1,7 +1,8 @@
-//! Histories in the EDN of other checkers: Elle's list-append, Knossos' register, and Jepsen's own for the rest.
+//! Writes histories in the EDN of other checkers: Elle's list-append, Knossos' register, and
+//! Jepsen's own for the rest.
 //!
-//! It writes only. It must not drop an operation in silence: one that has no place in the format is an
-//! error. Invariant: every invocation has its completion, with the same process and function.
+//! An operation that the format cannot express is an error. Every invocation has its completion,
+//! with the same process and function.
 
 use std::fmt;
 

@@ -1,7 +1,6 @@
-//! Histories as lines of JSON: a header with the version, then one event a line.
+//! Histories as JSON lines: a header with the version, then one event on each line.
 //!
-//! It must not guess: a field or a version that it does not know is an error. Invariant: what is read back
-//! is what was written.
+//! The format is lossless. An unknown field or version is an error.
 
 use std::io::{BufRead, Write};
 

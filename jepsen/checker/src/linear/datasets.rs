@@ -1,6 +1,7 @@
-//! W1: names of datasets. Registering is a swap from nothing; dropping names the life that ends.
+//! W1: names of datasets. Registering is a compare-and-swap from nothing; dropping names the
+//! incarnation that ends.
 //!
-//! It must not look into a spec. Invariant: along any order, incarnations of one name rise.
+//! Specs are opaque. Invariant: along any order, the incarnations of one name increase.
 
 use super::Model;
 use super::token::Token;

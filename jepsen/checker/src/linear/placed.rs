@@ -1,7 +1,7 @@
-//! Which operations of a search are placed, as a key for its memory.
+//! The set of operations that a search has placed, as a key for memoization.
 //!
-//! It must not cost the length of the history for each key: the operations that are placed are all that
-//! came before some point, and few after it. Invariant: `low` is the first word that is not full, and `high` the
+//! A key is much shorter than the history: the placed operations are all of those before some
+//! point, and few after it. Invariant: `low` is the first word that is not full, and `high` the
 //! last that is not empty, or `low`.
 
 /// A set of operations, by their order of invocation.

@@ -1,6 +1,6 @@
 //! W5: registers with a value and a version, and a swap that compares versions.
 //!
-//! It must not know how versions are made. Invariant: along any order, versions of one register rise.
+//! The only assumption on versions is that, along any order, those of one register increase.
 
 use super::Model;
 use super::token::Token;

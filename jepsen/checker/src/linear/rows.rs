@@ -1,7 +1,6 @@
-//! Rows by key: upsert, tombstone, read.
+//! The model of rows by key: upsert, tombstone, read.
 //!
-//! It must not know predicates: a tombstone here names one key. Invariant: a row is its last upsert, unless
-//! a tombstone came after it.
+//! A tombstone here names one key. A row is its last upsert, unless a tombstone came after it.
 
 use super::Model;
 use crate::call::{Call, Reply};

@@ -1,10 +1,10 @@
 //! The search for an order: depth first, over a doubly linked list of calls and returns.
 //!
-//! A call before the first return in the list may come next; it is lifted out with its return, and put back
-//! when nothing fits behind it. Ambiguous calls have no return: they wait beside the list, and are tried
-//! only where no answered call fits, since most never matter. It must not try a configuration (the
-//! operations that are placed, and the state) twice. Invariant: the list holds exactly the answered
-//! operations that are not placed, in order of time.
+//! A call before the first return in the list may come next; it is lifted out with its return, and
+//! put back when nothing fits behind it. Ambiguous calls have no return: they wait beside the list,
+//! and are tried only where no completed call fits, since most never matter. Each configuration
+//! (the placed operations and the state) is tried once. Invariant: the list holds exactly the
+//! completed operations that are not placed, in order of time.
 
 use alluvium_stdx::HashSet;
 

@@ -1,7 +1,7 @@
-//! Versions that the store gives out: higher each time, and unknown after an ambiguous write.
+//! Versions that the store assigns: they increase by any amount, and are unknown after an ambiguous
+//! write.
 //!
-//! It must not assume how much higher. Invariant: `floor` is a lower bound, and the version itself if it is
-//! exact.
+//! Invariant: `floor` is a lower bound, and the version itself if it is exact.
 
 /// What is known of the version of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

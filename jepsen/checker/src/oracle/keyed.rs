@@ -1,9 +1,9 @@
-//! Objects of the search, replayed in the order of the log.
+//! The objects of the search, replayed in the order of the log.
 //!
-//! The engine is the black box's own, given an order without overlaps: it takes one step for each answered
-//! operation, and tries ambiguous ones only where the replay is stuck. It must not place an ambiguous
-//! operation below an index that was known before it began. Invariant: a read comes after the write of its
-//! index.
+//! It runs the black-box search on an order without overlaps: that takes one step for each
+//! completed operation, and tries ambiguous ones only where the replay is stuck. An ambiguous
+//! operation is never placed below an index that was known before it began, and a read comes after
+//! the write of its index.
 
 use super::timeline::Timeline;
 use crate::history::{History, LogIndex, Operation};

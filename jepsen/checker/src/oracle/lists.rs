@@ -1,7 +1,7 @@
-//! W2 in the order of the log: a read shows exactly the acknowledged appends up to its index, and ambiguous ones
-//! where one index explains all reads.
+//! W2 in the order of the log: a read shows exactly the acknowledged appends up to its index, and
+//! ambiguous ones where one index explains all reads.
 //!
-//! It must not order two ambiguous transactions: only reads of the same list do. Invariant: an ambiguous
+//! Only reads of the same list order two ambiguous transactions. Invariant: an ambiguous
 //! transaction that was seen has an index in `(low, high]`, in all its lists.
 
 use std::collections::BTreeMap;

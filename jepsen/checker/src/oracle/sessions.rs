@@ -1,8 +1,8 @@
-//! W6 in the order of the log: the counter is the number of acknowledged commands up to an index, and of
-//! ambiguous ones that took effect until then.
+//! W6 in the order of the log: the counter is the number of acknowledged commands up to an index,
+//! and of ambiguous ones that took effect until then.
 //!
-//! It must not count sends. Invariant: along the log, the number of ambiguous commands that took effect does not
-//! fall.
+//! A command counts once, however often it was sent. Invariant: along the log, the number of
+//! ambiguous commands that took effect never decreases.
 
 use super::timeline::Timeline;
 use crate::call::Reply;

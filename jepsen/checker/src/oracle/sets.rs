@@ -1,7 +1,8 @@
-//! W3 in the order of the log: an element is in the scans between its add and its delete, and in no other.
+//! W3 in the order of the log: an element is in the scans between its add and its delete, and in no
+//! other.
 //!
-//! It must not look at times, but for the index that an ambiguous operation is above. Invariant: an
-//! operation has an index in `(low, high]`; of an acknowledged one that is a single index.
+//! Times only give an ambiguous operation its lower bound. Invariant: an operation has an index in
+//! `(low, high]`; for an acknowledged one, that is a single index.
 
 use std::collections::BTreeMap;
 

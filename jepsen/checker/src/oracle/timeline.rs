@@ -1,7 +1,6 @@
-//! Indexes against real time.
+//! Checks indexes against real time.
 //!
-//! It must not look at answers. Invariant: an operation that began after another ended has no lower index, and
-//! a write not the same one either.
+//! An operation that began after another ended has no lower index, and a write has a higher one.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The commands of sessions, each with all its sends.
 //!
-//! It must not judge. Invariant: a command that failed in every send never took effect.
+//! A command that failed in every send never took effect.
 
 use std::collections::BTreeMap;
 

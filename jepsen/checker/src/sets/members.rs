@@ -1,6 +1,6 @@
-//! The elements of one set: who added and deleted each, and which scans there are.
+//! The elements of one set, with the operations that added and deleted each, and its scans.
 //!
-//! It must not judge. Invariant: an element has at most one add and one delete.
+//! Invariant: an element has at most one add and one delete.
 
 use std::collections::BTreeMap;
 

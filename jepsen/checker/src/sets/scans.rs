@@ -1,6 +1,6 @@
-//! What each scan had to show and must not show.
+//! The elements that each scan must and must not show, found without the log's order.
 //!
-//! It must not use the log's order. Invariant: the effect of a scan lies between `lower` and `upper`.
+//! Invariant: the effect of a scan lies between `lower` and `upper`.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Seals, compactions and expiries beside the workloads: what happens in the background of a real lake.
+//! Seals, compactions and expiries that run beside the workloads, as in production.
 //!
-//! It must not expire what a workload reads as of: only sets are expired, up to a while ago. Invariant: it changes
-//! no row that anybody can see.
+//! They change no visible row. Only sets are expired, and only up to some time ago, so that
+//! historical reads still succeed.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
-//! When a line of a log was written, by the harness's clock: that of its node may be wrong on purpose.
+//! The time at which a log line was written, by the harness's clock, because that of its node may
+//! be wrong on purpose.
 //!
-//! A thread looks at how long the files are. It must not read them. Invariant: the time that is told for a byte is never
-//! before it was written, and at most one look after it.
+//! A thread polls the lengths of the files. The time of a byte is never before it was written, and
+//! at most one poll after it.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,7 +1,7 @@
-//! The ways that a power cut may go: a question for each thing that is not synced, and the answers of one way.
+//! The possible outcomes of a power cut: one choice for each thing that is not synced.
 //!
-//! It must not know what the questions are about. Invariant: the same way answers the same questions alike, and ways
-//! with different numbers answer at least one of them differently.
+//! An outcome always makes the same choices, and outcomes with different numbers differ in at least
+//! one.
 
 use alluvium_stdx::Prng;
 

@@ -10,7 +10,7 @@
 //!   then has nothing that was written after;
 //! - **names**: see [`Names`]. A rename is atomic. The sync of a file alone makes no name durable, though ext4 does that.
 //!
-//! It must not know what the files are for. Invariant: whatever ext4 with `data=ordered` may leave, this may, too.
+//! The model allows every state that ext4 with `data=ordered` may leave.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

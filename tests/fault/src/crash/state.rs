@@ -1,7 +1,6 @@
-//! What a directory holds: enough to compare it, and to make it again.
+//! The contents of a directory: enough to compare it, and to recreate it.
 //!
-//! It must not know how it came about. Invariant: two states are equal when a process that opens them cannot tell them
-//! apart by names and bytes.
+//! Two states are equal when a process that opens them cannot tell them apart by names and bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;

@@ -1,7 +1,8 @@
-//! What `recorder.c` wrote down: the calls of a process that change files, in the order in which they took effect.
+//! The trace that `recorder.c` writes: the system calls of a process that change files, in the
+//! order in which they took effect.
 //!
-//! It must not judge what a power cut leaves of them: that is for `disk.rs`. Invariant: a trace that is cut, or that has
-//! a call which cannot be replayed, is refused.
+//! A trace that is truncated, or has a call that cannot be replayed, is refused. `disk.rs` decides
+//! what a power cut leaves of the calls.
 
 use std::path::Path;
 

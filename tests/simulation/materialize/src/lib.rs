@@ -1,7 +1,8 @@
-//! The sources of `crates/materialize` as they are, with simulated rows under the names of Arrow and of the crates for rows and Parquet.
+//! The unchanged sources of `crates/materialize`, with simulated rows under the names of Arrow and
+//! of the crates for rows and Parquet.
 //!
-//! It must not have logic: all modules are the product's. Tables of Delta Lake are left out, which only other programs read.
-//! Invariant: a module that is here is the one of the product.
+//! Every module is the product's. Delta Lake tables are left out, because only other programs read
+//! them.
 
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]

@@ -1,6 +1,7 @@
-//! A stream of appends to a follower and of its answers, many under way at once: what the gRPC stream is in production.
+//! A pipelined stream of appends to a follower and of its responses, in place of the gRPC stream.
 //!
-//! It must not retry. Invariant: answers come in the order of the requests, or the stream ends with an error.
+//! Nothing is retried: responses come in the order of the requests, or the stream ends with an
+//! error.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

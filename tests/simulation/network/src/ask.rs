@@ -1,6 +1,4 @@
-//! A question of one node to another, beside those of consensus.
-//!
-//! It must not know what is asked. Invariant: no question waits for ever.
+//! A request between nodes outside consensus. Each has a timeout.
 
 use std::time::Duration;
 

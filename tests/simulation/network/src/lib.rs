@@ -1,7 +1,8 @@
 //! The network between simulated nodes, and how a node is started on it.
 //!
-//! A crate of its own because openraft's core is made anew for each network: whoever changes the harness does not wait for that.
-//! It must not know which faults there are. Invariant: whatever a node sends is taken from the [`Wire`] and nowhere else.
+//! It is a separate crate because openraft's core is instantiated for each network, and a change of
+//! the harness should not recompile that. All that a node sends is taken from the [`Wire`], where
+//! the harness injects the faults.
 
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]

@@ -1,7 +1,6 @@
-//! A node's way to the others, as consensus sees it: over the simulated wire instead of gRPC.
+//! The network of consensus, over the simulated wire instead of gRPC.
 //!
-//! It does what `crates/peer` does, call by call, without encoding. It must not know which faults there are. Invariant: no
-//! call waits for ever.
+//! It mirrors `crates/peer` call by call, without encoding. Every call has a timeout.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! What a node under repair asks of the others, over the simulated wire.
+//! The requests of a node under repair, over the simulated wire.
 //!
-//! It must not answer for them: one that does not run says nothing. Invariant: no call waits for ever.
+//! A node that is down does not respond, and every call has a timeout.
 
 use std::ops::Range;
 use std::path::Path;

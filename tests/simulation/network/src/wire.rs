@@ -1,6 +1,6 @@
-//! What is on its way between processes. The harness takes it and decides what arrives, and when.
+//! The packets in flight between processes.
 //!
-//! It must not deliver anything itself. Invariant: packets are taken in the order in which they were sent.
+//! The harness takes them in the order in which they were sent, and decides which arrive, and when.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

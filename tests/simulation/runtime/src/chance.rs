@@ -1,7 +1,7 @@
-//! Chance for those who ask for a generator of the `rand` crate.
+//! A stateless generator for the `rand` crate, which draws from the world's seed.
 //!
-//! tokio draws, too: whom a channel wakes first, and which branch of a `select!` is polled first. It does not ask its
-//! caller, so [`seeded`] gives it a seed. It must not hold a state of its own. Invariant: every draw comes from the world's seed.
+//! tokio is random too: in which task a channel wakes first, and which branch of a `select!` is
+//! polled first. It takes no generator, so [`seeded`] gives it a seed.
 
 use std::convert::Infallible;
 

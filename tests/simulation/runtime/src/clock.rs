@@ -1,7 +1,7 @@
 //! Time as the tasks of a process see it.
 //!
-//! Each process has a clock that runs at its own rate. It must not read the machine's. Invariant: who slept until a
-//! moment finds that its clock shows it.
+//! Each process has a simulated clock that runs at its own rate. After a sleep until a deadline,
+//! its clock shows at least that time.
 
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;

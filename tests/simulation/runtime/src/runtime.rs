@@ -1,6 +1,6 @@
-//! The world as openraft's runtime.
+//! Adapts the world to openraft's runtime interface.
 //!
-//! It must not decide anything: the world does. Channels are tokio's, which need no runtime.
+//! Channels are tokio's, which need no runtime.
 
 use std::time::Duration;
 

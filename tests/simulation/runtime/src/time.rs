@@ -1,7 +1,7 @@
-//! Waiting, by the clock of the process that waits.
+//! Timers on the simulated clock of the calling process.
 //!
-//! Sources that wait by tokio's clock find these names where this crate has the name `tokio`. It must not wait by the machine's.
-//! Invariant: who waits is woken by the world alone.
+//! Sources that use tokio's timers find these where this crate has the name `tokio`. Only the world
+//! wakes a sleeping task.
 
 use std::time::Duration;
 

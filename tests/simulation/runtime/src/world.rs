@@ -1,7 +1,7 @@
 //! The world of a thread: processes, their tasks, one time and one seed.
 //!
-//! A harness holds the [`World`] and drives it; everything else reaches the state through the thread. It must not know
-//! what the tasks do. Invariant: nothing is polled, woken or dropped while the state is borrowed.
+//! A harness holds the [`World`] and drives it; everything else reaches the state through the
+//! thread. Invariant: nothing is polled, woken or dropped while the state is borrowed.
 
 use std::any::Any;
 use std::cell::RefCell;

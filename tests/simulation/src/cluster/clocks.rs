@@ -1,6 +1,6 @@
-//! Clocks that jump, or run at another rate for a while: those of the leader, and those of its followers.
+//! Clock faults of leaders and followers: jumps, and periods at another rate.
 //!
-//! It must not set the clock of a process back that others of it have read. Invariant: only wall clocks jump.
+//! Only wall clocks jump; a monotonic clock never goes back.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -1,6 +1,6 @@
-//! The commands of clients, and how they read.
+//! The commands and reads of clients.
 //!
-//! It must not know what became of them. Invariant: the same doing is the same command, byte for byte but for its time.
+//! The same action gives the same command, byte for byte except for its timestamp.
 
 use std::rc::Rc;
 use std::sync::atomic::Ordering;

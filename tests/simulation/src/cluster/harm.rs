@@ -1,6 +1,6 @@
-//! Disks that fail in one way: a write, a sync, a read, or no more room.
+//! Disk faults: a failed write, sync or read, or no free space.
 //!
-//! It must not take back what a disk has synced. Invariant: a machine that is harmed is known as such, so that its node may end.
+//! Synced data is never lost. A machine with a fault is marked, so that its node may stop.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -1,6 +1,7 @@
-//! Data files and their buckets: the product's jobs run on each node, and what they do to objects is judged.
+//! Data files and their buckets: the product's jobs run on each node, and what they do to objects
+//! is checked.
 //!
-//! It must not draw from the cluster's chance: a run without files is the same as ever. Invariant: what a machine has in its own bucket
+//! It has its own random generator, so a run without files is unaffected. A machine's own bucket
 //! outlives its processes.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
-//! How processes end other than by a power cut, and nodes that are away for long.
+//! Processes that end other than by a power cut, and nodes that stay down for long.
 //!
-//! It must not take from a disk what it was told to keep. Invariant: every machine that is wanted runs again in the end.
+//! The disks keep their data, and every machine that is still needed runs again in the end.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! What goes wrong, and what an operator does meanwhile.
+//! The faults of a run, and what an operator does meanwhile.
 //!
-//! It must not harm what nobody could survive: a disk keeps what it synced, and rots only as `rot.rs` says. Invariant: each
-//! fault draws from a seed of its own, so that leaving one out does not make others of the next.
+//! All are survivable: a disk keeps what it synced, and is corrupted only as `rot.rs` describes.
+//! Each fault has its own seed, so that leaving one out does not change the following ones.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! The operator: makes a cluster of the nodes, and later has others take their places.
+//! The operator: bootstraps a cluster, and later replaces its members.
 //!
-//! A node joins as a learner and is given a vote; another one is removed after that. It must not do two things at once.
-//! Invariant: it looks at what the leader says before each step, and repeats what failed.
+//! A node joins as a learner and is given a vote; another one is removed after that. The operator
+//! takes one step at a time, checks the leader's status before each, and repeats what failed.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

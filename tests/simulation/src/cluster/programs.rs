@@ -1,7 +1,9 @@
-//! A rolling upgrade: nodes begin with an earlier program, and are started anew with the later one, or go back.
+//! A rolling upgrade: nodes begin with an earlier version, and restart with the later one, or go
+//! back.
 //!
-//! Both are this code. The earlier one refuses messages with entries of a format that it does not know, as its peer port does. It must
-//! not go back once such an entry may be in a log. Invariant: every node has the later program in the end.
+//! Both are this code. The earlier one refuses messages with entries of a format that it does not
+//! know, as its peer port does. No node goes back once such an entry may be in a log, and all have
+//! the later version in the end.
 
 use alluvium_stdx::Prng;
 use alluvium_types::{Command, Entry, Envelope, Keep, KeepChange};

@@ -1,8 +1,9 @@
-//! Logs that rot while their machines are off or run, and nodes that repair theirs from the others.
+//! Logs that are corrupted while their machines are off or run, and nodes that repair theirs from
+//! the others.
 //!
-//! It must not harm what nobody has any more: two machines at most are damaged at a time, and the second only where another one has
-//! what it had (but see `everywhere`). Invariant: a node under repair gives what is intact, and promises nothing; its log afterwards has every committed
-//! entry that it had.
+//! The last copy is spared: at most two machines are corrupt at a time, and the second only where
+//! another one has its entries (but see `everywhere`). Invariant: a node under repair serves what
+//! is intact, and promises nothing; its log afterwards has every committed entry that it had.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,6 +1,7 @@
-//! The metadata store of a machine, on a disk that may have no room, or rot.
+//! The metadata store of a machine, on a disk that may be full or corrupt.
 //!
-//! It must not lose what it took. Invariant: what is refused for want of room has changed nothing.
+//! It keeps every write that it accepted, and a write that is refused for lack of space changes
+//! nothing.
 
 use std::io::{self, Read, Write};
 use std::path::PathBuf;

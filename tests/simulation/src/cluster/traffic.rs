@@ -1,6 +1,6 @@
-//! What becomes of packets.
+//! The delivery of packets, whose contents are opaque here.
 //!
-//! It must not look into them. Invariant: packets of one lane arrive in their order, or the rest of them never.
+//! The packets of one lane arrive in order, or the rest of them never.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! What was added to the work of clients and operator after seeds had been kept.
+//! Work of clients and the operator that was added after regression seeds had been recorded.
 //!
-//! Only some seeds have it, and none that is kept: another draw would be another run for each of them. It must not draw itself.
-//! Invariant: whether a run has it is decided by its seed alone.
+//! Only some seeds have it, and no recorded one, because another random draw would change its run.
+//! The seed alone decides, without a draw.
 
 use alluvium_types::{DataType, Field, FieldId};
 

@@ -1,6 +1,7 @@
-//! What must hold of data files, put together: each invariant has its own file.
+//! The invariants of data files, each of which has its own file.
 //!
-//! It must not look at a bucket by itself. Invariant: each committed entry and each deed of a store is judged once.
+//! Each committed entry and each recorded operation of a store is checked once. Buckets are not
+//! read directly.
 
 use alluvium_simulated_raft::RaftNode;
 use alluvium_state_machine::MemoryStore;

@@ -1,7 +1,7 @@
-//! What datasets must have, by the log alone: each committed entry is applied once more, apart from every node, and its rows are kept
-//! in a list.
+//! The expected rows of datasets, from the log alone: each committed entry is applied once more,
+//! independently of the nodes, and its rows are kept in a list.
 //!
-//! It must not read a data file. Invariant: it is ahead of every node, or as far as the first of them.
+//! It reads no data file, and is never behind any node.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,7 @@
-//! Files, on the caller's thread: when another one would be done is nothing that a seed decides.
+//! Unbuffered file operations on the caller's thread, because a seed cannot determine when another
+//! thread finishes.
 //!
-//! It must not buffer. Invariant: each call is that of the standard library.
+//! Each is the call of the standard library.
 
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::Path;

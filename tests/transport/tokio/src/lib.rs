@@ -1,6 +1,6 @@
-//! tokio for sources that know this crate by that name: sockets are turmoil's, and nothing runs on another thread.
+//! A stand-in for tokio: sockets are turmoil's, and nothing runs on another thread.
 //!
-//! It must not change what a call means. Invariant: whatever is not named here is tokio's own.
+//! Calls keep their meaning, and whatever is not named here is tokio's own.
 
 pub mod fs;
 mod runtime;

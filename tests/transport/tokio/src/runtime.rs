@@ -1,7 +1,8 @@
-//! What consensus runs on: the tokio of its simulated host, with chance by the seed.
+//! The runtime of consensus: the single-threaded tokio of its simulated host, with seeded
+//! randomness.
 //!
-//! openraft's own wrapper keeps its seed with the tasks that it starts, and tonic starts others. It must not start a thread.
-//! Invariant: every draw follows from [`seed`].
+//! openraft's own wrapper keeps its seed with the tasks that it starts, and tonic starts others.
+//! Here every random value follows from [`seed`].
 
 use std::cell::RefCell;
 use std::time::Duration;

@@ -1,6 +1,6 @@
-//! tonic for sources that know this crate by that name: it connects and accepts on turmoil's sockets.
+//! A stand-in for tonic that connects and accepts on turmoil's sockets.
 //!
-//! It must not touch a byte. Invariant: whatever is not named here is tonic's own.
+//! The bytes are unchanged, and whatever is not named here is tonic's own.
 
 pub use tonic::*;
 

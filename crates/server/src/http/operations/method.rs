@@ -1,6 +1,4 @@
-//! The methods that operations have.
-//!
-//! It must not have one that no operation needs. Invariant: the router and the description call each the same.
+//! The HTTP methods that operations use, shared by the router and the API description.
 
 use axum::routing::MethodFilter;
 

@@ -1,6 +1,8 @@
-//! What users and operators do about files: rows with keys, seals, compactions, retention, drops, and reads of all that.
+//! The work of users and operators on files: rows with keys, seals, compactions, retention, drops,
+//! and reads of all that.
 //!
-//! It must not know what becomes of a command: the log tells that. Invariant: each errand comes again as long as there are faults.
+//! Each errand repeats for as long as there are faults. The outcome of a command is taken from the
+//! log.
 
 use std::sync::Arc;
 

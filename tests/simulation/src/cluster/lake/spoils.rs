@@ -1,7 +1,7 @@
-//! Data files that rot on the disk of one node, or are gone from it.
+//! Data files that are corrupted on the disk of one node, or deleted from it.
 //!
-//! It must not harm the last copy: one file at a time, of which another member has the same bytes. Invariant: what was spoiled
-//! is remembered until its bytes are right again, or nobody refers to it.
+//! One file is affected at a time, and only if another member has the same bytes. It is tracked
+//! until it is repaired or no longer referenced.
 
 use bytes::Bytes;
 use object_store::path::Path;

@@ -1,7 +1,7 @@
-//! An entry that rots in every log which has it, after a node has applied it.
+//! An entry that is corrupted in every log which has it, after a node has applied it.
 //!
-//! It must not take rows that a data file is to be made of: the judges of files know of no loss. Invariant (INV-R26): the cluster
-//! goes on, and gives up no other entry.
+//! Rows that are yet to be sealed are spared, because the checkers of files do not model their
+//! loss. Invariant (INV-R26): the cluster continues, and discards no other entry.
 
 use std::ops::Range;
 use std::sync::Arc;

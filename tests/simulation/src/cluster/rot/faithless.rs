@@ -1,7 +1,7 @@
-//! Disks that take back what they had promised: syncs that wrote nothing, and a disk that is gone.
+//! Disks that lose acknowledged data: syncs that wrote nothing, and a disk that is gone.
 //!
-//! It must not harm a second machine meanwhile. Invariant: a lie that the watermark cannot show is taken back, and counted: no log can
-//! know of it (`docs/internals/guarantee-tests.md`).
+//! One machine is affected at a time. A false sync that the watermark cannot reveal is undone and
+//! counted, because no log can detect it (`docs/internals/guarantee-tests.md`).
 
 use std::cmp::Ordering;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! A record that becomes another one, whole in itself: what a disk gives back that is a copy with another past.
+//! A record that is replaced by another valid one, as on a disk that is a copy with another
+//! history.
 //!
-//! It must not touch what an opening may cut as a torn end. Invariant: nothing but the chain of hashes can tell it from the record that
-//! was written.
+//! Only the hash chain can tell it from the record that was written. Records that recovery may cut
+//! as a torn tail are spared.
 
 use alluvium_stdx::Prng;
 use alluvium_wal::Lsn;

@@ -1,7 +1,8 @@
-//! Snapshots and metadata stores that rot, and scrubs that find what has.
+//! Corruption of snapshots and metadata stores, and the scrubs that find it.
 //!
-//! It must not repair anything but what the engine does before consensus starts: a damaged store is set aside. Invariant: no
-//! machine loses its snapshot and its metadata at once: it might know of no other member then.
+//! The only repair here is the engine's before consensus starts: a corrupt store is set aside. No
+//! machine loses its snapshot and its metadata at once, because it might then know of no other
+//! member.
 
 use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt as _;
