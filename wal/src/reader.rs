@@ -111,7 +111,7 @@ impl Reader {
                 Found::OnDisk { at, tag, payload_len, segment } => (at, tag, payload_len, segment),
             };
             let bytes = read_aligned(&segment, at, payload_len)?;
-            let reason = match verify(&bytes, at, &segment, (stream, index, tag)) {
+            let reason = match verify(&bytes, at, &segment, stream, index, tag) {
                 Ok(payload) => return Ok(Record { index, tag, payload }),
                 Err(reason) => reason,
             };
@@ -176,7 +176,9 @@ fn verify(
     bytes: &Bytes,
     at: At,
     segment: &OpenSegment,
-    (stream, index, tag): (StreamId, u64, u128),
+    stream: StreamId,
+    index: u64,
+    tag: u128,
 ) -> Result<Bytes, Reason> {
     let (head, payload) = bytes.split_first_chunk::<HEADER_LEN>().ok_or(Defect::OverEnd)?;
     let header = Header::decode(head)?;

@@ -225,7 +225,7 @@ impl Shared {
             let failure = Failure { kind, message, hint, url: selected.url };
             match next {
                 Next::Stop => return Err(CallFailure { failure, verdict, in_doubt, tries, rows }),
-                Next::Again { wait } => self.pause(call, (tries, wait), &failure).await,
+                Next::Again { wait } => self.pause(call, tries, wait, &failure).await,
             }
         }
     }
@@ -264,7 +264,7 @@ impl Shared {
         (diagnosis, rows)
     }
 
-    async fn pause(&self, call: &Call, (tries, wait): (u32, Duration), failure: &Failure) {
+    async fn pause(&self, call: &Call, tries: u32, wait: Duration, failure: &Failure) {
         tracing::debug!(call = call.name, url = failure.url, tries, ?wait, %failure, "retrying");
         if let Some(tell) = &self.options.on_retry {
             tell(&Retry { call: call.name, tries, wait, failure });

@@ -251,13 +251,13 @@ impl Client {
 
     async fn numbered(&self, write: Arc<WriteRequest>, end: Instant) -> Result<Answer, Error> {
         let ticket = self.ticket(end).await?;
-        match self.send_numbered(&write, &ticket, (end, false)).await {
+        match self.send_numbered(&write, &ticket, end, false).await {
             // Never sent before, so that it is no second execution: the session was over when it came.
             Err(failed) if failed.verdict.effect == Effect::SessionOver && !failed.in_doubt => {
                 ticket.session_is_over();
                 drop(ticket);
                 let ticket = self.ticket(end).await?;
-                let answered = self.send_numbered(&write, &ticket, (end, false)).await;
+                let answered = self.send_numbered(&write, &ticket, end, false).await;
                 self.finish(write, ticket, answered)
             }
             answered => self.finish(write, ticket, answered),
@@ -269,7 +269,8 @@ impl Client {
         &self,
         write: &Arc<WriteRequest>,
         ticket: &Ticket,
-        (end, in_doubt): (Instant, bool),
+        end: Instant,
+        in_doubt: bool,
     ) -> Result<Answer, CallFailure> {
         let number = Some(ticket.number());
         let call = Call { in_doubt, ..self.call_of(write, end) };
@@ -283,7 +284,7 @@ impl Client {
         limit: Option<Duration>,
     ) -> Result<Answer, Error> {
         let end = self.shared().end(limit);
-        let answered = self.send_numbered(&write, &ticket, (end, true)).boxed().await;
+        let answered = self.send_numbered(&write, &ticket, end, true).boxed().await;
         self.finish(write, ticket, answered)
     }
 

@@ -13,7 +13,7 @@ use alluvium_wal::Reader;
 use crate::api::{Caller, Written};
 use crate::authentication::scram::Scram;
 pub use crate::authentication::secrets::{
-    REMEMBERED_MAX, SignInCache, WAITING_MAX, check, hex, keys_of, salt_of,
+    REMEMBERED_MAX, Salt, SignInCache, WAITING_MAX, check, hex, keys_of, salt_of,
 };
 pub use crate::backup::manifest::{ManifestName, Object, decode_records, encode_records};
 pub use crate::buckets::blob_chunks::{
@@ -49,7 +49,7 @@ pub use crate::store::metadata::is_metadata_damage;
 pub use crate::tables::keys::{BLOCK_BYTES, blocks_of};
 pub use crate::tables::personal::detect;
 
-pub fn new_scram(user: UserName, salt: ([u8; 16], u32), secrets: Vec<Secret>) -> Scram {
+pub fn new_scram(user: UserName, salt: Salt, secrets: Vec<Secret>) -> Scram {
     Scram::new(user, salt, secrets)
 }
 

@@ -64,7 +64,8 @@ impl Commit {
     /// Adds an insert, update or delete.
     pub(crate) fn add(
         &mut self,
-        (table, key_positions): (usize, &[usize]),
+        table: usize,
+        key_positions: &[usize],
         before: Option<&[Cell]>,
         after: Option<Vec<Cell>>,
     ) {

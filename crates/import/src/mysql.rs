@@ -243,7 +243,7 @@ impl RowReader for Select {
                 (server_of(connection).await?, Table::read(connection, database, table).await?);
             locked?;
             *query = Some((table.statement.clone(), table.kinds.clone()));
-            survey::followed(connection, table, (&server, "")).await
+            survey::followed(connection, table, &server, "").await
         })
     }
 

@@ -202,7 +202,7 @@ impl Source {
         joined: Option<&'a Position>,
     ) -> Pending<'a, Position> {
         match self.address.dialect {
-            Dialect::Postgres => postgres::publish(self, tables, (owner, serial), joined).boxed(),
+            Dialect::Postgres => postgres::publish(self, tables, owner, serial, joined).boxed(),
             Dialect::Mysql => std::future::ready(Ok(Position::default())).boxed(),
         }
     }

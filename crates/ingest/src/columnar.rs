@@ -100,7 +100,8 @@ impl Decoder {
     /// other elements that a vector cannot.
     pub(crate) fn check(
         mut self,
-        (name, format): (&str, Format),
+        name: &str,
+        format: Format,
         keys: &[String],
         vectors: &[String],
     ) -> Result<BTreeSet<String>, Error> {
@@ -264,7 +265,8 @@ impl ColumnarBatches {
         decoder: Decoder,
         file: &DataFile,
         format: Format,
-        (schema, defaulted): (&Schema, &[String]),
+        schema: &Schema,
+        defaulted: &[String],
     ) -> Result<Self, Error> {
         let (columns, mut masked) = (decoder.schema(), defaulted.to_vec());
         masked.retain(|name| columns.column_with_name(&omitted::mask_name(name)).is_some());

@@ -66,7 +66,7 @@ impl CsvBatches {
         start.header.clone_from(&records.header);
         let is_final = sample.is_whole || !source.can_reopen();
         let converter = Converter {
-            spellings: Spellings::survey(start, (&alignment, dialect), options, is_final),
+            spellings: Spellings::survey(start, &alignment, dialect, options, is_final),
             sampled: sampled_types(&opened.name, &sample, dialect, options)?,
             alignment,
             width: records.header.len(),
@@ -141,7 +141,7 @@ impl CsvBatches {
             let opened = self.source.open(options)?;
             let mut records = Records::open(&opened.name, opened.stream, self.dialect)?;
             records.header.clone_from(&self.blocks.records.header);
-            spellings.revise(Spellings::survey(records, (alignment, self.dialect), options, true));
+            spellings.revise(Spellings::survey(records, alignment, self.dialect, options, true));
         }
         Ok(())
     }

@@ -64,7 +64,8 @@ impl Spellings {
     /// Gathers the evidence of the records, up to the first one that cannot be parsed.
     pub(crate) fn survey(
         mut records: Records<impl BufRead>,
-        (alignment, dialect): (&Alignment, Dialect),
+        alignment: &Alignment,
+        dialect: Dialect,
         options: &Options,
         is_final: bool,
     ) -> Self {
@@ -82,9 +83,9 @@ impl Spellings {
         while let Ok(Some(block)) = records.next(BATCH_ROWS) {
             for (at, field) in alignment.present() {
                 let kind = kind_of(&field.data_type);
-                block
-                    .column(at)
-                    .for_each(|cell| found.observe(cell, &kind, &mut evidence[at], options));
+                block.column(at).for_each(|(line, cell)| {
+                    found.observe(line, cell, &kind, &mut evidence[at], options)
+                });
             }
         }
         // Other columns decide only once no later value of the column itself can.
@@ -101,7 +102,8 @@ impl Spellings {
 
     fn observe(
         &mut self,
-        (line, cell): (u64, Cell<'_>),
+        line: u64,
+        cell: Cell<'_>,
         kind: &Kind,
         evidence: &mut Evidence,
         options: &Options,
@@ -181,7 +183,8 @@ impl Spellings {
     pub(crate) fn push(
         &self,
         builder: &mut Builder,
-        (at, field): (usize, &Field),
+        at: usize,
+        field: &Field,
         cell: Cell<'_>,
         options: &Options,
     ) -> Result<(), Fault> {

@@ -269,7 +269,7 @@ impl Wanted<'_> {
         });
         if !keys.is_empty() || !vectors.is_empty() {
             let decoder = decoder.narrowed(source, &[&keys[..], &vectors].concat())?;
-            let lists = decoder.check((&name, format), &keys, &vectors)?;
+            let lists = decoder.check(&name, format, &keys, &vectors)?;
             for field in fields.iter_mut().filter(|field| lists.contains(field.name())) {
                 *field = storable_field(field, true);
             }

@@ -68,7 +68,7 @@ impl JsonBatches {
         {
             let wanted = schema.fields.iter().map(|it| defaulted.contains(&it.name)).collect();
             let unused =
-                without_key((Objects::of(opened.format, &sample.bytes), text), schema, wanted);
+                without_key(Objects::of(opened.format, &sample.bytes), text, schema, wanted);
             fields.retain(|it| !unused.contains(&it.name) || unused.len() == schema.fields.len());
         }
         let schema = with_fields(schema, fields);
@@ -186,7 +186,8 @@ impl JsonBatches {
 
 /// Returns those of the `wanted` columns whose key no object has. Errors are left to the load.
 fn without_key(
-    (mut objects, mut stream): (Objects, Stream),
+    mut objects: Objects,
+    mut stream: Stream,
     schema: &Schema,
     mut wanted: Vec<bool>,
 ) -> Vec<String> {

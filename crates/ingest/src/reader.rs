@@ -85,7 +85,7 @@ impl Reader {
                 let schema = given
                     .unwrap_or_else(|| columnar_schema(&source.name(), &decoder.schema(), &[]))?;
                 let batches =
-                    ColumnarBatches::new(decoder, file, format, (&schema, &options.defaulted))?;
+                    ColumnarBatches::new(decoder, file, format, &schema, &options.defaulted)?;
                 (batches.schema().clone(), Batches::Columnar(batches))
             }
         };

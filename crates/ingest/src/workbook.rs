@@ -133,13 +133,13 @@ fn fill(grid: &mut Grid, book: &mut Sheets<Cursor<&[u8]>>, sheet: &str) -> Resul
                     column + 1
                 ));
             }
-            grid.add((row, column), &value)?;
+            grid.add(row, column, &value)?;
         }
     } else {
         let range = book.worksheet_range(sheet).map_err(|it| it.to_string())?;
         let top = range.start().map_or(0, |(row, _)| row as usize);
         for (row, column, value) in range.used_cells() {
-            grid.add((top + row, column), value)?;
+            grid.add(top + row, column, value)?;
         }
     }
     Ok(())
@@ -159,7 +159,7 @@ struct Grid {
 }
 
 impl Grid {
-    fn add(&mut self, (row, column): (usize, usize), value: &Data) -> Result<(), String> {
+    fn add(&mut self, row: usize, column: usize, value: &Data) -> Result<(), String> {
         let long = self.mixed.contains(&column).then(|| long_time(value)).flatten();
         let text = long.unwrap_or_else(|| text_of(value));
         if text.is_empty() {

@@ -36,14 +36,16 @@ pub async fn compact(
     let at = LogIndex(plan.file.0);
     let schema = catalog::schema(context.view.as_ref(), context.key(), plan.schema_version, at)?;
     let output = Output::new(context, plan, &schema)?;
-    let rewrite = read_inputs(context, (plan, &schema, *cutoff), output, is_stopping).await?;
+    let rewrite = read_inputs(context, plan, &schema, *cutoff, output, is_stopping).await?;
     blamed(context, plan, rewrite.finish(context).await).await
 }
 
 /// Passes the visible rows of a compaction's inputs to `output`.
 pub(crate) async fn read_inputs<'a, S: Sink>(
     context: &FileContext,
-    (plan, schema, cutoff): (&'a FileRecord, &Schema, LogIndex),
+    plan: &'a FileRecord,
+    schema: &Schema,
+    cutoff: LogIndex,
     output: S,
     is_stopping: &(dyn Fn() -> bool + Sync),
 ) -> Result<Rewrite<'a, S>, Error> {
@@ -52,7 +54,9 @@ pub(crate) async fn read_inputs<'a, S: Sink>(
     for (record, attested) in &live_inputs(context, plan)? {
         let from =
             catalog::schema(context.view.as_ref(), context.key(), record.schema_version, at)?;
-        rewrite.input(context, (record, attested), (&from, schema), is_stopping).await?;
+        rewrite
+            .input(context, record, attested, Schemas { from: &from, to: schema }, is_stopping)
+            .await?;
     }
     Ok(rewrite)
 }
@@ -82,7 +86,9 @@ pub async fn erase(
     let filter = RowFilter::Erased(KeyEncoder::new(&selector.schema)?, selector);
     let mut rewrite =
         Rewrite::new(plan, cutoff, Some(filter), Output::new(context, plan, &schema)?);
-    rewrite.input(context, (record, attested), (&schema, &schema), is_stopping).await?;
+    rewrite
+        .input(context, record, attested, Schemas { from: &schema, to: &schema }, is_stopping)
+        .await?;
     rewrite.finish(context).await
 }
 
@@ -209,6 +215,12 @@ pub(crate) struct Rewrite<'a, S> {
     pub(crate) hidden: Sums,
 }
 
+/// The schema of an input file, and the one that its rows are adapted to.
+struct Schemas<'a> {
+    from: &'a Schema,
+    to: &'a Schema,
+}
+
 impl<'a, S: Sink> Rewrite<'a, S> {
     fn new(
         plan: &'a FileRecord,
@@ -225,8 +237,9 @@ impl<'a, S: Sink> Rewrite<'a, S> {
     async fn input(
         &mut self,
         context: &FileContext,
-        (record, attested): (&FileRecord, &Attested),
-        (from, to): (&Schema, &Schema),
+        record: &FileRecord,
+        attested: &Attested,
+        Schemas { from, to }: Schemas<'_>,
         is_stopping: &(dyn Fn() -> bool + Sync),
     ) -> Result<(), Error> {
         let bytes = read_attested(context, record, attested).await?;

@@ -78,7 +78,8 @@ pub async fn write_delta_lake(
     context: &FileContext,
     deleted: DeletedRows,
     known: &mut HiddenRows,
-    (versions, applied): (Vec<u64>, &(dyn Fn() -> LogIndex + Sync)),
+    versions: Vec<u64>,
+    applied: &(dyn Fn() -> LogIndex + Sync),
 ) -> Result<DeltaLakeTable, Error> {
     let mut writer = DeltaLakeWriter::new(DeltaLakeFormat::LogIndexes(deleted));
     writer.hidden = std::mem::take(known);

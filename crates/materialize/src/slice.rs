@@ -69,7 +69,8 @@ impl Sort {
     /// Writes the rows from position `start` up to `end`.
     async fn write(
         &mut self,
-        (start, end): (u64, u64),
+        start: u64,
+        end: u64,
         output: &mut Output<'_>,
         is_stopping: &(dyn Fn() -> bool + Sync),
     ) -> Result<(), Error> {
@@ -136,7 +137,7 @@ pub async fn write_slice(
         None => {
             let sorter = Sorter::new(&schema, &slice.columns, &cache.spill_directory)?;
             let Rewrite { output, rows_in, hidden, .. } =
-                read_inputs(context, (plan, &schema, slice.cutoff), sorter, is_stopping).await?;
+                read_inputs(context, plan, &schema, slice.cutoff, sorter, is_stopping).await?;
             Sort { compaction, rows: output.finish()?, taken: 0, rows_in, hidden }
         }
     };
@@ -152,7 +153,7 @@ pub async fn write_slice(
         return Ok(AttestOutcome::Empty { rows_hidden });
     }
     let (rows, mut output) = (slice.rows_of(left), Output::new(context, plan, &schema)?);
-    sort.write((before.rows, before.rows + rows), &mut output, is_stopping).await?;
+    sort.write(before.rows, before.rows + rows, &mut output, is_stopping).await?;
     if rows < left {
         cache.exchange(Some(sort));
     }

@@ -47,7 +47,8 @@ impl FileHints {
     pub(crate) fn get(
         &self,
         view: &dyn View,
-        (dataset, at): (DatasetKey, LogIndex),
+        dataset: DatasetKey,
+        at: LogIndex,
         applied: impl FnOnce() -> LogIndex,
     ) -> Result<FileHint, ViewError> {
         let newest = match self.lock().get(&dataset) {

@@ -99,7 +99,8 @@ impl FileLists {
     pub(crate) fn get(
         &self,
         view: &dyn View,
-        (dataset, at): (DatasetKey, LogIndex),
+        dataset: DatasetKey,
+        at: LogIndex,
         applied: LogIndex,
     ) -> Result<Option<Arc<FileList>>, ViewError> {
         let mut state = lock(&self.0);
@@ -120,7 +121,7 @@ impl FileLists {
         let later = changes.journal.iter().rev().take_while(|(index, _)| at < *index);
         changed.extend(later.map(|(_, file)| *file));
         drop(changes);
-        latest.updated(view, (dataset, at), &changed).map(Some)
+        latest.updated(view, dataset, at, &changed).map(Some)
     }
 }
 
@@ -151,7 +152,7 @@ impl Cached {
         let stale = std::mem::take(&mut lock(&self.changes).stale);
         // After an error there is no list, and the next call reads all files.
         let latest = match list.take() {
-            Some(old) => old.updated(view, (dataset, LogIndex::MAX), &stale)?,
+            Some(old) => old.updated(view, dataset, LogIndex::MAX, &stale)?,
             None => Arc::new(FileList::read(view, dataset, LogIndex::MAX)?),
         };
         lock(&self.changes).files = latest.live.len() + latest.pending.len();

@@ -75,7 +75,7 @@ impl Authority {
         let names = vec![certified_name(identity), member_name(identity.cluster)];
         let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         // No expiry, so that a cluster never stops on a date. A node is locked out by removing it.
-        self.issue_as(&format!("node-{}", identity.node), names, (usages, None))
+        self.issue_as(&format!("node-{}", identity.node), names, usages, None)
     }
 
     /// Issues a certificate for a client port, valid for 825 days and for these names and
@@ -85,14 +85,15 @@ impl Authority {
     /// As [`Authority::issue`].
     pub fn issue_server(&self, names: &[String]) -> Result<Issued, Error> {
         let usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        self.issue_as("server", names.to_vec(), (usages, Some(SERVER_DAYS)))
+        self.issue_as("server", names.to_vec(), usages, Some(SERVER_DAYS))
     }
 
     fn issue_as(
         &self,
         owner: &str,
         names: Vec<String>,
-        (usages, days): (Vec<ExtendedKeyUsagePurpose>, Option<u32>),
+        usages: Vec<ExtendedKeyUsagePurpose>,
+        days: Option<u32>,
     ) -> Result<Issued, Error> {
         let mut params = CertificateParams::new(names).map_err(issue)?;
         params.distinguished_name = name(&format!("alluvium {owner}"));

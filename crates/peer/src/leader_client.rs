@@ -262,7 +262,7 @@ impl PeerCalls {
         bucket: &str,
         key: &str,
     ) -> Result<Option<Bytes>, Error> {
-        let Some(mut parts) = self.open_file(member, (bucket, key), false).await? else {
+        let Some(mut parts) = self.open_file(member, bucket, key, false).await? else {
             return Ok(None);
         };
         let mut bytes = BytesMut::new();
@@ -286,7 +286,7 @@ impl PeerCalls {
         bucket: &str,
         key: &str,
     ) -> Result<Option<Vec<u128>>, Error> {
-        let Some(mut parts) = self.open_file(member, (bucket, key), true).await? else {
+        let Some(mut parts) = self.open_file(member, bucket, key, true).await? else {
             return Ok(None);
         };
         let mut hashes = Vec::new();
@@ -302,7 +302,8 @@ impl PeerCalls {
     async fn open_file(
         &self,
         member: &LeaderHint,
-        (bucket, key): (&str, &str),
+        bucket: &str,
+        key: &str,
         hashes: bool,
     ) -> Result<Option<tonic::Streaming<wire::FilePart>>, Error> {
         let wire = self.peers.connect(member.node, &member.address);

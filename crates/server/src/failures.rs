@@ -61,57 +61,57 @@ const SOON: Option<Duration> = Some(Duration::from_millis(250));
 
 /// Every kind, once.
 pub const TABLE: [Row; 13] = [
-    row(ErrorKind::InvalidArgument, Code::InvalidArgument, (400, "22023"))
+    row(ErrorKind::InvalidArgument, Code::InvalidArgument, 400, "22023")
         .then(None, "Nothing happened. The request is invalid; the message says why."),
-    row(ErrorKind::NotFound, Code::NotFound, (404, "42P01"))
+    row(ErrorKind::NotFound, Code::NotFound, 404, "42P01")
         .then(None, "Nothing happened. The table or other object does not exist."),
-    row(ErrorKind::Conflict, Code::FailedPrecondition, (409, "42P07")).then(
+    row(ErrorKind::Conflict, Code::FailedPrecondition, 409, "42P07").then(
         None,
         "Nothing happened. The request conflicts with an existing object. Alter that object, or \
          choose another name.",
     ),
-    row(ErrorKind::Precondition, Code::FailedPrecondition, (412, "40001")).then(
+    row(ErrorKind::Precondition, Code::FailedPrecondition, 412, "40001").then(
         None,
         "Nothing happened. A concurrent write changed the expected index or version. Read the \
          current state, then decide whether to retry.",
     ),
-    row(ErrorKind::Unauthenticated, Code::Unauthenticated, (401, "28000"))
+    row(ErrorKind::Unauthenticated, Code::Unauthenticated, 401, "28000")
         .then(None, "Nothing happened. Authenticate with a user name and secret, or with a token."),
-    row(ErrorKind::PermissionDenied, Code::PermissionDenied, (403, "42501"))
+    row(ErrorKind::PermissionDenied, Code::PermissionDenied, 403, "42501")
         .then(None, "Nothing happened. The user lacks a required role."),
-    row(ErrorKind::ResourceExhausted, Code::ResourceExhausted, (413, "53000")).then(
+    row(ErrorKind::ResourceExhausted, Code::ResourceExhausted, 413, "53000").then(
         None,
         "Nothing happened. A limit was exceeded; the message names it. Send a smaller request.",
     ),
-    row(ErrorKind::Unavailable, Code::Unavailable, (503, "57P03")).then(
+    row(ErrorKind::Unavailable, Code::Unavailable, 503, "57P03").then(
         SOON,
         "A write may or may not have happened. Retry with the same session and sequence number: \
          it takes effect once. Without a session, check the outcome first.",
     ),
-    row(ErrorKind::DeadlineExceeded, Code::DeadlineExceeded, (504, "57014")).then(
+    row(ErrorKind::DeadlineExceeded, Code::DeadlineExceeded, 504, "57014").then(
         SOON,
         "A write may or may not have happened. Retry with the same session and sequence number \
          and a longer deadline.",
     ),
-    row(ErrorKind::StorageFull, Code::ResourceExhausted, (507, "53100"))
+    row(ErrorKind::StorageFull, Code::ResourceExhausted, 507, "53100")
         .then(None, "Nothing happened. Free disk space on the node, then retry."),
-    row(ErrorKind::Corrupt, Code::DataLoss, (500, "XX001")).then(
+    row(ErrorKind::Corrupt, Code::DataLoss, 500, "XX001").then(
         None,
         "Stored data is corrupt; no wrong result was returned. A write may or may not have \
          happened. Ask another node, and run `alluvium verify`. With `effect: none`, rows of the \
          table or of an earlier attempt are lost on every member; follow the hint.",
     ),
-    row(ErrorKind::OutOfRange, Code::OutOfRange, (410, "72000")).then(
+    row(ErrorKind::OutOfRange, Code::OutOfRange, 410, "72000").then(
         None,
         "The index is below the retention floor or not reached yet, or a session or lease has \
          expired. Use a readable index or a new session; if a session ended, check which writes \
          took effect.",
     ),
-    row(ErrorKind::Internal, Code::Internal, (500, "XX000"))
+    row(ErrorKind::Internal, Code::Internal, 500, "XX000")
         .then(None, "A bug. A write may or may not have happened. Report it with the server log."),
 ];
 
-const fn row(kind: ErrorKind, code: Code, (http, sqlstate): (u16, &'static str)) -> Row {
+const fn row(kind: ErrorKind, code: Code, http: u16, sqlstate: &'static str) -> Row {
     let reason = kind.name();
     Row { kind, code, reason, http, sqlstate, retry_after: None, advice: "" }
 }

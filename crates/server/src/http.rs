@@ -83,7 +83,7 @@ pub(crate) fn routes(feeds: Feeds, origins: Arc<OriginPolicy>) -> Router {
         let needs = needs_of(&name).expect("a test finds each operation in the table");
         let serve = move |State(state): State<AppState>, request: Request| {
             let span = traced::begun(&name, needs, request.headers());
-            Box::pin(serve(state, (operation, needs), request)).instrument(span)
+            Box::pin(serve(state, operation, needs, request)).instrument(span)
         };
         router = router.route(operation.path, on(operation.method.filter(), serve));
     }
@@ -97,7 +97,8 @@ pub(crate) fn routes(feeds: Feeds, origins: Arc<OriginPolicy>) -> Router {
 
 async fn serve(
     state: AppState,
-    (operation, needs): (&'static Operation, Needs),
+    operation: &'static Operation,
+    needs: Needs,
     request: Request,
 ) -> HandlerResult {
     let (mut parts, body) = request.into_parts();

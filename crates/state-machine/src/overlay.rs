@@ -177,7 +177,7 @@ impl View for Overlay<'_> {
             limit: usize::MAX,
         };
         let changed = self.changed_in(&range).filter_map(|(key, _)| key.number_after_dataset());
-        list.updated(self, (dataset, at), &changed.map(FileId).collect()).map(Some)
+        list.updated(self, dataset, at, &changed.map(FileId).collect()).map(Some)
     }
 
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {

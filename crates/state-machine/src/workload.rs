@@ -151,7 +151,7 @@ impl Workload {
             return Ok((self.branch_change(view, dataset)?, Bytes::new()));
         }
         if alluvium_types::codec::IDENTITY_FORMAT <= self.format && self.prng.one_in(20) {
-            return Ok((self.constraint_change(view, (dataset, index))?, Bytes::new()));
+            return Ok((self.constraint_change(view, dataset, index)?, Bytes::new()));
         }
         if LANCE <= self.format && self.prng.one_in(12) {
             return Ok((self.lance(dataset), Bytes::new()));

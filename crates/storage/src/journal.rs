@@ -205,7 +205,7 @@ impl Request {
             error,
             took_us,
         });
-        self.journal.history().note(&self.bucket, (at_ms / MS_PER_MINUTE, took_us), failure);
+        self.journal.history().note(&self.bucket, at_ms / MS_PER_MINUTE, took_us, failure);
     }
 }
 
@@ -217,7 +217,7 @@ impl Drop for Request {
 }
 
 impl History {
-    fn note(&mut self, bucket: &Arc<str>, (minute, took_us): (u64, u64), failure: Option<Failure>) {
+    fn note(&mut self, bucket: &Arc<str>, minute: u64, took_us: u64, failure: Option<Failure>) {
         let by_minute = self.minutes.entry(Arc::clone(bucket)).or_default();
         // Those of a clock that was ahead until now.
         while by_minute.back().is_some_and(|(newest, _)| minute < *newest) {

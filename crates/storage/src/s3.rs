@@ -60,7 +60,7 @@ pub fn open_with_keys(
     let Address { literal, encoded, .. } = address;
     let single_delete = SingleDelete::new(&settings, &client).map(Arc::new);
     let at = |prefix| {
-        Arc::new(S3Store::new((client.clone(), builder.clone()), prefix, single_delete.clone()))
+        Arc::new(S3Store::new(client.clone(), builder.clone(), prefix, single_delete.clone()))
     };
     if literal == encoded {
         return Ok(at(literal));
@@ -88,7 +88,8 @@ pub fn should_retry(error: &Error, has_responded: bool) -> bool {
 /// # Errors
 /// As [`open`].
 pub fn open_hidden(
-    (name, url): (&str, &str),
+    name: &str,
+    url: &str,
     variables: impl IntoIterator<Item = (String, String)>,
     key_file: Option<&std::path::Path>,
 ) -> Result<HiddenObjects> {

@@ -124,7 +124,7 @@ impl Entry {
     /// [`Error::TooLarge`].
     pub fn command(envelope: &Envelope, body: &[u8]) -> Result<Self, Error> {
         let version = version_of(&envelope.command);
-        Self::frame((EntryKind::Command, version), &encode(envelope)?, body)
+        Self::frame(EntryKind::Command, version, &encode(envelope)?, body)
     }
 
     /// Frames a leader's first entry.
@@ -133,7 +133,7 @@ impl Entry {
     /// Never: an empty frame is within every limit.
     #[must_use]
     pub fn blank() -> Self {
-        Self::frame((EntryKind::Blank, 1), &[], &[]).expect("an empty frame is within every limit")
+        Self::frame(EntryKind::Blank, 1, &[], &[]).expect("an empty frame is within every limit")
     }
 
     /// Frames a membership whose encoding belongs to the raft crate.
@@ -141,11 +141,12 @@ impl Entry {
     /// # Errors
     /// [`Error::TooLarge`].
     pub fn membership(header: &[u8]) -> Result<Self, Error> {
-        Self::frame((EntryKind::Membership, 1), header, &[])
+        Self::frame(EntryKind::Membership, 1, header, &[])
     }
 
     pub(crate) fn frame(
-        (kind, version): (EntryKind, u16),
+        kind: EntryKind,
+        version: u16,
         header: &[u8],
         body: &[u8],
     ) -> Result<Self, Error> {

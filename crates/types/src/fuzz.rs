@@ -32,7 +32,7 @@ pub fn entry(bytes: &[u8]) -> bool {
 fn is_entry(bytes: Bytes) -> bool {
     let Ok(entry) = Entry::parse(bytes.clone()) else { return false };
     let version = u16::from_le_bytes([bytes[4], bytes[5]]);
-    let again = Entry::frame((entry.kind(), version), entry.header(), &entry.body());
+    let again = Entry::frame(entry.kind(), version, entry.header(), &entry.body());
     assert_eq!(again.as_ref(), Ok(&entry), "an entry that would be written in another way");
     if let Ok(envelope) = entry.envelope() {
         let again = Entry::command(&envelope, &entry.body()).expect("it came in an entry");

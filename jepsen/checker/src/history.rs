@@ -217,7 +217,7 @@ impl Pairing {
         self.last_ns = event.time_ns;
         let standing = self.processes.get(&event.process).copied().unwrap_or(Standing::Idle);
         match &event.action {
-            Action::Invoke { node, call } => self.invoke(position, event, (*node, call), standing),
+            Action::Invoke { node, call } => self.invoke(position, event, *node, call, standing),
             Action::Complete { outcome } => self.complete(position, event, outcome, standing),
         }
     }
@@ -226,7 +226,8 @@ impl Pairing {
         &mut self,
         position: usize,
         event: &Event,
-        (node, call): (NodeId, &Call),
+        node: NodeId,
+        call: &Call,
         standing: Standing,
     ) -> Result<(), Error> {
         let process = event.process;

@@ -135,7 +135,8 @@ impl Lake {
     pub(crate) async fn register(
         &self,
         write: &Write<'_>,
-        (columns, keys): (&[&str], &[&str]),
+        columns: &[&str],
+        keys: &[&str],
         seal_rows: u64,
     ) -> Result<v1::RegisterResponse, Fault> {
         let options =
@@ -168,7 +169,8 @@ impl Lake {
     pub(crate) async fn append(
         &self,
         write: &Write<'_>,
-        (columns, rows): (&[&str], &[Vec<i64>]),
+        columns: &[&str],
+        rows: &[Vec<i64>],
         upsert: bool,
     ) -> Result<u64, Fault> {
         use v1::append_request::Part;
@@ -184,7 +186,8 @@ impl Lake {
     pub(crate) async fn append_pipelined(
         &self,
         write: &Write<'_>,
-        (columns, rows): (&[&str], &[Vec<i64>]),
+        columns: &[&str],
+        rows: &[Vec<i64>],
         upsert: bool,
     ) -> Result<u64, Fault> {
         use v1::pipelined_result::Result::{Error, Written};
@@ -213,7 +216,8 @@ impl Lake {
     pub(crate) async fn tombstone(
         &self,
         write: &Write<'_>,
-        (columns, keys): (&[&str], &[Vec<i64>]),
+        columns: &[&str],
+        keys: &[Vec<i64>],
     ) -> Result<u64, Fault> {
         use v1::tombstone_request::Part;
         let (caller, name) = (write.caller(), write.name.to_owned());

@@ -75,7 +75,7 @@ fn judge_book(book: &str, history: &History, budget: &Budget<'_>) -> Findings {
             findings(book, checker, &Verdict::merge([black_box, oracle]), history)
         }
         Agreement::Disagreed { black_box, oracle } => {
-            disagreement(book, checker, history, (&black_box, &oracle))
+            disagreement(book, checker, history, &black_box, &oracle)
         }
     }
 }
@@ -86,7 +86,8 @@ fn disagreement(
     book: &str,
     checker: &'static str,
     history: &History,
-    (black_box, oracle): (&Verdict, &Verdict),
+    black_box: &Verdict,
+    oracle: &Verdict,
 ) -> Findings {
     if oracle.is_valid() && matches!(oracle::order(history), Verdict::Invalid(_)) {
         return findings(book, checker, black_box, history);

@@ -47,7 +47,8 @@ const DAMAGE: &[&str] = &["bitflip/wal-mid"];
 
 const fn plant(
     name: &'static str,
-    (workloads, nemesis): (&'static str, &'static str),
+    workloads: &'static str,
+    nemesis: &'static str,
     seconds: u64,
     judges: &'static [&'static [&'static str]],
 ) -> Plant {
@@ -56,57 +57,59 @@ const fn plant(
 
 /// Every planted bug.
 pub(crate) const PLANTS: [Plant; 11] = [
-    plant(
-        "ack-before-fsync",
-        ("w3,w5,w6", "powercut/all,powercut/quorum"),
-        60,
-        &[ANSWERS, REPLICAS],
-    ),
+    plant("ack-before-fsync", "w3,w5,w6", "powercut/all,powercut/quorum", 60, &[ANSWERS, REPLICAS]),
     plant(
         "commit-without-quorum",
-        ("w3,w5,w6", "partition/leader-minority,kill/leader"),
+        "w3,w5,w6",
+        "partition/leader-minority,kill/leader",
         60,
         &[ANSWERS],
     ),
     plant(
         "stale-local-read",
-        ("w3,w5", "pause/leader,partition/leader-minority,wire/slow"),
+        "w3,w5",
+        "pause/leader,partition/leader-minority,wire/slow",
         60,
         &[ANSWERS],
     ),
     plant(
         "lost-tombstone-on-install",
-        ("w3,w5,w7", "bitflip/sst,membership/replace,kill/follower"),
+        "w3,w5,w7",
+        "bitflip/sst,membership/replace,kill/follower",
         120,
         &[ANSWERS, REPLICAS],
     ),
     plant(
         "session-table-not-in-snapshot",
-        ("w6", "bitflip/sst,membership/replace,kill/leader"),
+        "w6",
+        "bitflip/sst,membership/replace,kill/leader",
         120,
         &[ANSWERS, REPLICAS, NUMBERS],
     ),
     plant(
         "truncate-at-first-bad-checksum",
-        ("w3,w5,w6", "bitflip/wal-mid,kill/leader"),
+        "w3,w5,w6",
+        "bitflip/wal-mid,kill/leader",
         90,
         &[ANSWERS, REPLICAS, DAMAGE],
     ),
     plant(
         "retry-failed-fsync",
-        ("w3,w5", "fsync-fail,powercut/all"),
+        "w3,w5",
+        "fsync-fail,powercut/all",
         90,
         &[ANSWERS, REPLICAS, SYNCS],
     ),
-    plant("dedup-accepts-other-payload", ("w6", "none"), 20, &[NUMBERS]),
+    plant("dedup-accepts-other-payload", "w6", "none", 20, &[NUMBERS]),
     plant(
         "attest-before-upload",
-        ("w3,w5,w7", "objstore/errors,objstore/lost-response"),
+        "w3,w5,w7",
+        "objstore/errors,objstore/lost-response",
         60,
         &[ANSWERS, REPLICAS],
     ),
-    plant("early-tombstone-removal", ("w3,w5,w7", "none"), 60, &[ANSWERS]),
-    plant("upsert-in-two-batches", ("w4", "none"), 20, &[ANSWERS]),
+    plant("early-tombstone-removal", "w3,w5,w7", "none", 60, &[ANSWERS]),
+    plant("upsert-in-two-batches", "w4", "none", 20, &[ANSWERS]),
 ];
 
 /// How one run ended.

@@ -217,7 +217,7 @@ pub(crate) async fn ensure(
     keys: &[&str],
 ) -> Option<u64> {
     let write = client.write(name);
-    let made = client.lake().register(&write, (columns, keys), limits::SEAL_ROWS).await;
+    let made = client.lake().register(&write, columns, keys, limits::SEAL_ROWS).await;
     if made.is_err() {
         client.move_on();
     }

@@ -66,7 +66,7 @@ fn main() -> ExitCode {
     let (binary, rounds, seed) = (config.binary.clone(), number("rounds", 0), config.seed);
     let done = modes.and_then(|modes| {
         let mut world = World::build(config, &inside)?;
-        let outcome = run(&mut world, &modes, &binary, (rounds, seed));
+        let outcome = run(&mut world, &modes, &binary, rounds, seed);
         for happening in world.happenings() {
             let at = Duration::from_nanos(happening.at_ns);
             let node = happening.node.map(|node| node.to_string()).unwrap_or_default();
@@ -87,7 +87,8 @@ fn run(
     world: &mut World,
     modes: &[Mode],
     binary: &Path,
-    (rounds, seed): (u64, u64),
+    rounds: u64,
+    seed: u64,
 ) -> Result<(), Error> {
     world.boot()?;
     let load = Load::start(world, binary);

@@ -99,7 +99,7 @@ impl Store {
         let state = Arc::new(State::new(seed, Arc::clone(clock)));
         let (stop, stopped) = watch::channel(false);
         let protocol = Protocol::new(Arc::clone(&state));
-        let server = doors::serve(listener, (protocol, Arc::clone(&state)), stopped);
+        let server = doors::serve(listener, protocol, Arc::clone(&state), stopped);
         let thread = spawn::thread("store", move || runtime.block_on(server))
             .map_err(Error::io("start a thread"))?;
         Ok(Self { state, stop, thread: Some(thread) })

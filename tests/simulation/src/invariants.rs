@@ -240,7 +240,7 @@ impl Judge {
         let new = seen.pointers.apply(node, applied)?;
         let under = seen.pointers.leadership();
         let name = self.entries.name_of(applied, tag);
-        let is_new = self.committed.note(node, (applied, tag), name, under)?;
+        let is_new = self.committed.note(node, applied, tag, name, under)?;
         // A state that came from another node says nothing of the log beside it, which may end in entries that were never
         // committed.
         let is_from_log = seen.mirror.tag(applied) == Some(tag);
@@ -249,7 +249,7 @@ impl Judge {
         for index in new.filter(|_| is_from_log) {
             if let Some(tag) = seen.mirror.tag(index) {
                 let name = self.entries.name_of(index, tag);
-                if self.committed.note(node, (index, tag), name, under)? {
+                if self.committed.note(node, index, tag, name, under)? {
                     fresh.push((index, tag));
                 }
             }
@@ -264,7 +264,7 @@ impl Judge {
         for &(index, tag) in fresh {
             let holds = |seen: &Seen| seen.on_disk.has(index, tag);
             let holders = self.nodes.iter().filter(|(_, seen)| holds(seen)).map(|(id, _)| *id);
-            quorum::check(&self.members, (index, tag), &self.committed, &holders.collect())?;
+            quorum::check(&self.members, index, tag, &self.committed, &holders.collect())?;
         }
         Ok(())
     }

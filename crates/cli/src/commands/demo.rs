@@ -142,7 +142,7 @@ async fn tell_of_deletion(
          GROUP BY origin ORDER BY flights DESC, origin LIMIT {SHOWN}"
     );
     let origin = story.table(backend, &top).await?;
-    hide_and_erase(story, backend, directory, (&origin, rows)).await
+    hide_and_erase(story, backend, directory, &origin, rows).await
 }
 
 async fn append(
@@ -174,7 +174,8 @@ async fn hide_and_erase(
     story: &mut Story,
     backend: &Backend,
     directory: &Path,
-    (origin, rows): (&str, u64),
+    origin: &str,
+    rows: u64,
 ) -> Result<(), Failure> {
     let caller = Caller::named("demo");
     let test = format!("origin = {}", super::rows::quoted(origin, '\''));

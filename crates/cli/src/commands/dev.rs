@@ -41,7 +41,7 @@ pub(super) async fn run(arguments: &Dev, settings: &Settings) -> Result<(), Fail
     let mut servers: Vec<Server> = Vec::new();
     let mut members: Vec<String> = Vec::new();
     for number in 1..=arguments.nodes {
-        match start(&directory.join(format!("node-{number}")), &members, (arguments, settings)) {
+        match start(&directory.join(format!("node-{number}")), &members, arguments, settings) {
             Ok(server) => {
                 members.extend(server.announced["peer"].as_str().map(str::to_owned));
                 servers.push(server);
@@ -115,7 +115,8 @@ async fn all_vote(servers: &[Server], settings: &Settings) -> Result<(), Failure
 fn start(
     directory: &Path,
     members: &[String],
-    (arguments, settings): (&Dev, &Settings),
+    arguments: &Dev,
+    settings: &Settings,
 ) -> Result<Server, Failure> {
     let program =
         std::env::current_exe().map_err(|error| io("locate the alluvium binary", &error))?;

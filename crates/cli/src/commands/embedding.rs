@@ -51,8 +51,10 @@ pub(super) fn requested(arguments: &Load) -> Option<Embed> {
 
 /// Embeds all rows of `source` for a table.
 pub(super) async fn spool(
-    (source, options): (&Source, &Options),
-    (name, schema): (&str, &Schema),
+    source: &Source,
+    options: &Options,
+    name: &str,
+    schema: &Schema,
     embed: &Embed,
     backend: &Backend,
 ) -> Result<Spool, Failure> {

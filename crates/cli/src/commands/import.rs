@@ -107,7 +107,7 @@ async fn import(
         let mut imported = backend.write(request, Calls::import, LakeClient::import).await?;
         if follows {
             let connector = if is_schema { format!("{name}.*") } else { name.clone() };
-            await_copy((&connector, tables), &dry_run, &mut imported, backend).await?;
+            await_copy(&connector, tables, &dry_run, &mut imported, backend).await?;
         }
         Ok::<_, Failure>(imported)
     };
@@ -152,7 +152,8 @@ fn note_columns(table: &str, columns: &[v1::ImportedColumn]) {
 
 /// Waits until a new connector has copied its tables, and completes the result with those copies.
 async fn await_copy(
-    (name, mut tables): (&str, Vec<String>),
+    name: &str,
+    mut tables: Vec<String>,
     dry_run: &v1::ImportRequest,
     imported: &mut v1::ImportResponse,
     backend: &Backend,

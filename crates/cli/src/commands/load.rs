@@ -236,7 +236,7 @@ impl Load<'_> {
                     if failure.kind == UNIMPLEMENTED
                         && files.options.sample_types_except.is_none() =>
                 {
-                    Box::pin(self.load_stepwise(&files, (table, rejects), condition)).await?
+                    Box::pin(self.load_stepwise(&files, table, rejects, condition)).await?
                 }
                 written => {
                     self.is_creating.store(!created.is_empty(), Ordering::Relaxed);

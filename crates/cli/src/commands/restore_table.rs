@@ -28,14 +28,16 @@ pub(super) async fn run(
     let statement_timeout = settings.statement_timeout.or(Some(DEADLINE_MAX));
     let settings = &Settings { statement_timeout, ..settings.clone() };
     let target = Backend::open(settings, Missing::Refuse).await?;
-    let done = Box::pin(restore(&target, (place, to), (table, new_name), settings)).await;
+    let done = Box::pin(restore(&target, place, to, table, new_name, settings)).await;
     close(target, done).await
 }
 
 async fn restore(
     target: &Backend,
-    (place, to): (&BucketPlace, RestorePoint),
-    (table, new_name): (&str, &str),
+    place: &BucketPlace,
+    to: RestorePoint,
+    table: &str,
+    new_name: &str,
     settings: &Settings,
 ) -> Result<(), Failure> {
     // Before the download, which may take long.

@@ -61,7 +61,7 @@ pub(super) async fn load(
                 return Err(alluvium_engine::Error::Rejected(Rejection::Keyless).into());
             }
             Some(
-                embedding::spool((&source, &options), (&dataset.name, &schema), &embed, backend)
+                embedding::spool(&source, &options, &dataset.name, &schema, &embed, backend)
                     .await?,
             )
         }

@@ -57,7 +57,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         let sessions = postgres.map(|address| Postgres::bind(options(address))).transpose()?;
         let sessions = sessions.map(|it| it.require_database(arguments.database.clone()));
         postgres = sessions.as_ref().map(Postgres::address);
-        let opened = Box::pin(open((config.clone(), is_first), &mut signals, &mut server));
+        let opened = Box::pin(open(config.clone(), is_first, &mut signals, &mut server));
         let Some(node) = opened.await? else { break };
         if let Some(collector) = collector.take() {
             collector.begin(node.node_id());
@@ -79,7 +79,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         // A node without a leader serves meanwhile, but is not ready.
         let _is_set = tokio::time::timeout(DIALECT_WAIT, &mut setting).await;
         if is_first {
-            announcer.announce((scheme, listen), postgres, &node)?;
+            announcer.announce(scheme, listen, postgres, &node)?;
             is_first = false;
         }
         tracing::info!(address = %listen, directory = %directory.display(), "serving");
@@ -228,7 +228,8 @@ pub(super) fn size_log(config: &mut Config, asked: &args::LogSize) -> Result<(),
 /// Opens the node; returns nothing when a signal came meanwhile. One whose log is damaged may wait for others as long as they are
 /// away, and says so at the port.
 async fn open(
-    (config, is_first): (Config, bool),
+    config: Config,
+    is_first: bool,
     signals: &mut Signals,
     server: &mut Server,
 ) -> Result<Option<Node>, Failure> {

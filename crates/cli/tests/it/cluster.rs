@@ -218,7 +218,7 @@ fn certificates_are_made_for_a_cluster_and_servers_take_them() {
     let port = free_address().to_string();
     let flags =
         ["--peer", &port, "--peer-ca", &authority, "--peer-cert", &certificate, "--peer-key", &key];
-    let server = Server::start(root.path(), ("node-1", &flags), &[]);
+    let server = Server::start(root.path(), "node-1", &flags, &[]);
     let mut stranger = std::net::TcpStream::connect(&port).expect("somebody listens");
     let from = stranger.local_addr().expect("connected").to_string();
     stranger.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").expect("it is sent");

@@ -18,7 +18,7 @@ fn changed_at(lake: &Lake) -> u64 {
 
 /// Runs a command under a condition that no longer holds: it is refused and says why.
 #[track_caller]
-fn refused(lake: &Lake, (stale, actual): (u64, u64), command: &[&str]) {
+fn refused(lake: &Lake, stale: u64, actual: u64, command: &[&str]) {
     let condition = stale.to_string();
     let error = lake.error(1, &[command, &["--expected-index", &condition]].concat());
     let expected = json!({
@@ -60,7 +60,7 @@ fn every_write_is_refused_when_the_dataset_changed_since_it_was_seen() {
             &["expire", "cities"],
         ];
         for command in commands {
-            refused(&lake, (appended - 1, appended), command);
+            refused(&lake, appended - 1, appended, command);
         }
         assert_eq!(state(&lake), before, "nothing was changed");
         assert_eq!(lake.cities(), cities());
@@ -73,7 +73,7 @@ fn every_write_is_done_when_the_dataset_is_as_it_was_seen() {
         let first = lake.json(&[&REGISTER[..], &["--expected-index", "0"]].concat());
         assert_eq!(first["existing"], json!(false), "zero: there was none");
         assert_eq!(holds(&lake, &REGISTER)["existing"], json!(true));
-        refused(&lake, (0, index_of(&first)), &REGISTER);
+        refused(&lake, 0, index_of(&first), &REGISTER);
         let file = lake.file("cities.csv", CITIES);
         assert_eq!(holds(&lake, &["append", "cities", &file])["rows"], json!(3));
         assert_eq!(holds(&lake, &["upsert", "cities", &file])["rows"], json!(3));
@@ -96,8 +96,8 @@ fn a_compaction_without_work_is_refused_all_the_same() {
         let (lake, appended) = lake.with_cities();
         lake.json(&["seal", "cities"]);
         assert_eq!(lake.json(&["compact", "cities"])["files_in"], json!(0), "nothing to do");
-        refused(&lake, (appended - 1, appended), &["compact", "cities"]);
-        refused(&lake, (appended + 1, appended), &["seal", "cities"]);
+        refused(&lake, appended - 1, appended, &["compact", "cities"]);
+        refused(&lake, appended + 1, appended, &["seal", "cities"]);
         assert_eq!(holds(&lake, &["compact", "cities"])["files_in"], json!(0));
         assert_eq!(holds(&lake, &["seal", "cities"])["rows"], json!(0));
     }

@@ -143,13 +143,13 @@ impl Lake {
     /// Starts a server with more to its command.
     pub(crate) fn start_server_with(&mut self, flags: &[&str]) {
         assert!(self.server.is_none(), "one server at a time has the directory");
-        self.server = Some(Server::start(self.root(), (&self.dir(), flags), &[]));
+        self.server = Some(Server::start(self.root(), &self.dir(), flags, &[]));
     }
 
     /// Starts a server with variables in its environment that no other process has.
     pub(crate) fn start_server_under(&mut self, variables: &[(&str, &Path)]) {
         assert!(self.server.is_none(), "one server at a time has the directory");
-        self.server = Some(Server::start(self.root(), (&self.dir(), &[]), variables));
+        self.server = Some(Server::start(self.root(), &self.dir(), &[], variables));
     }
 
     pub(crate) fn server(&mut self) -> Server {
@@ -281,7 +281,8 @@ pub(crate) struct Server {
 impl Server {
     pub(crate) fn start(
         home: &Path,
-        (dir, flags): (&str, &[&str]),
+        dir: &str,
+        flags: &[&str],
         variables: &[(&str, &Path)],
     ) -> Self {
         let log = home.join("server.log");

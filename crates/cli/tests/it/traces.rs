@@ -93,7 +93,7 @@ fn hex(id: &[u8]) -> String {
 
 /// Returns the id of the span that a node has below another one in a trace.
 #[track_caller]
-fn below(spans: &[(i64, Span)], parent: &str, (node, name): (usize, &str)) -> String {
+fn below(spans: &[(i64, Span)], parent: &str, node: usize, name: &str) -> String {
     let node = i64::try_from(node).expect("small");
     let found = spans
         .iter()
@@ -171,24 +171,24 @@ fn a_request_to_a_follower_is_one_trace_with_the_leaders_part_in_it_and_no_secre
     let (leader, follower) = (leader + 1, follower + 1);
     let of_client: Vec<_> =
         all.iter().filter(|(_, span)| hex(&span.trace_id) == TRACE).cloned().collect();
-    let written = below(&of_client, CALLER, (follower, "POST /query/execute"));
-    let proposed = below(&of_client, &written, (follower, "propose"));
-    let forwarded = below(&of_client, &proposed, (follower, "forward"));
-    let taken = below(&of_client, &forwarded, (leader, "propose for a peer"));
-    below(&of_client, &taken, (leader, "commit"));
-    below(&of_client, &taken, (leader, "apply"));
-    let read = below(&of_client, CALLER, (follower, "POST /query/sql"));
-    below(&of_client, &read, (follower, "plan"));
-    below(&of_client, &read, (follower, "execute"));
-    let asked = below(&of_client, &read, (follower, "ask for an index"));
-    below(&of_client, &asked, (leader, "find an index"));
+    let written = below(&of_client, CALLER, follower, "POST /query/execute");
+    let proposed = below(&of_client, &written, follower, "propose");
+    let forwarded = below(&of_client, &proposed, follower, "forward");
+    let taken = below(&of_client, &forwarded, leader, "propose for a peer");
+    below(&of_client, &taken, leader, "commit");
+    below(&of_client, &taken, leader, "apply");
+    let read = below(&of_client, CALLER, follower, "POST /query/sql");
+    below(&of_client, &read, follower, "plan");
+    below(&of_client, &read, follower, "execute");
+    let asked = below(&of_client, &read, follower, "ask for an index");
+    below(&of_client, &asked, leader, "find an index");
     // Whoever names no trace begins one.
-    let registered = below(&all, "", (follower, "alluvium.v1.Lake/Register"));
-    let proposed = below(&all, &registered, (follower, "propose"));
-    let forwarded = below(&all, &proposed, (follower, "forward"));
-    below(&all, &forwarded, (leader, "propose for a peer"));
-    let session = below(&all, "", (follower, "postgres"));
-    below(&all, &session, (follower, "plan"));
+    let registered = below(&all, "", follower, "alluvium.v1.Lake/Register");
+    let proposed = below(&all, &registered, follower, "propose");
+    let forwarded = below(&all, &proposed, follower, "forward");
+    below(&all, &forwarded, leader, "propose for a peer");
+    let session = below(&all, "", follower, "postgres");
+    below(&all, &session, follower, "plan");
 
     let told = format!("{all:?}");
     for text in [SECRET, "INSERT", "SELECT", "VALUES"] {

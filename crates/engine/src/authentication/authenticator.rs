@@ -14,8 +14,8 @@ use futures::FutureExt as _;
 use super::oidc::Oidc;
 use super::throttle::{Attempt, Throttle};
 use crate::authentication::scram::{Proved, Scram};
-use crate::authentication::secrets;
 use crate::authentication::secrets::SignInCache;
+use crate::authentication::secrets::{self, Salt};
 use crate::context::Context;
 use crate::error::Error;
 use crate::log::proposer::Proposer;
@@ -55,8 +55,9 @@ impl Authenticator {
     }
 
     pub(crate) async fn accept_private(&self, name: UserName, secret: &str) {
-        let (salt, iterations) = secrets::salt_of(self.cx.cluster_id(), &name);
-        let (stored_key, server_key) = self.sign_ins.keys(secret, (salt, iterations)).await;
+        let salt = secrets::salt_of(self.cx.cluster_id(), &name);
+        let (stored_key, server_key) = self.sign_ins.keys(secret, salt).await;
+        let Salt { bytes: salt, iterations } = salt;
         let secrets =
             vec![Secret { name: "private".parse().expect("a valid name"), stored_key, server_key }];
         let (grants, changed_at) = (Vec::new(), LogIndex(0));
@@ -120,7 +121,7 @@ impl Authenticator {
         }
         let who = self.sign_in(user, secret).await?;
         if who.is_none() || is_guessable {
-            self.settle(client, (user, Some(secret)), who.is_some())?;
+            self.settle(client, user, Some(secret), who.is_some())?;
         }
         Ok(who)
     }
@@ -154,7 +155,8 @@ impl Authenticator {
     pub(crate) fn settle(
         &self,
         client: Option<IpAddr>,
-        (user, secret): (&str, Option<&str>),
+        user: &str,
+        secret: Option<&str>,
         is_right: bool,
     ) -> Result<(), Error> {
         self.admit(
@@ -207,7 +209,7 @@ impl Authenticator {
         secret: &str,
     ) -> Result<Option<Identity>, Error> {
         let unknown = || secrets::salt_of(self.cx.cluster_id(), name);
-        let salt = user.map_or_else(unknown, |user| (user.salt, user.iterations));
+        let salt = user.map_or_else(unknown, Salt::of);
         let kept = user.map_or(&[][..], |user| user.secrets.as_slice());
         let proved = self.sign_ins.proved(secret, salt, kept).await?;
         user.filter(|_| proved.is_some()).map(|user| self.identity(name, user)).transpose()
@@ -229,7 +231,7 @@ impl Authenticator {
         let Ok(name) = user.parse::<UserName>() else { return Ok(Scram::of_nobody()) };
         let salt = secrets::salt_of(self.cx.cluster_id(), &name);
         Ok(match self.user(&name)? {
-            Some(user) => Scram::new(name, (user.salt, user.iterations), user.secrets),
+            Some(user) => Scram::new(name, Salt::of(&user), user.secrets),
             None => Scram::new(name, salt, Vec::new()),
         })
     }

@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ring::{digest, hmac};
 
-use crate::authentication::secrets::{draw_secret, of_32};
+use crate::authentication::secrets::{Salt, draw_secret, of_32};
 
 /// The server side of one SCRAM exchange.
 #[derive(Debug)]
@@ -32,11 +32,8 @@ struct Transcript {
 }
 
 impl Scram {
-    pub(crate) fn new(
-        user: UserName,
-        (salt, iterations): ([u8; 16], u32),
-        secrets: Vec<Secret>,
-    ) -> Self {
+    pub(crate) fn new(user: UserName, salt: Salt, secrets: Vec<Secret>) -> Self {
+        let Salt { bytes: salt, iterations } = salt;
         Self { user: Some(user), salt, iterations, secrets, begun: None }
     }
 

@@ -8,6 +8,7 @@ use std::fmt::{Debug, Write as _};
 use std::num::NonZeroU32;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use alluvium_state_machine::record::UserRecord;
 use alluvium_types::{Secret, UserName};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use ring::{digest, hmac, pbkdf2};
@@ -55,7 +56,7 @@ impl SignInCache {
     }
 
     /// Returns the hashes of a secret.
-    pub(super) async fn keys(&self, secret: &str, salt: ([u8; 16], u32)) -> Keys {
+    pub(super) async fn keys(&self, secret: &str, salt: Salt) -> Keys {
         let _turn = self.hashing.acquire().await.expect("the semaphore is never closed");
         let secret = secret.to_owned();
         blocking(move || keys_of(&secret, salt)).await
@@ -68,12 +69,12 @@ impl SignInCache {
     pub async fn proved(
         &self,
         secret: &str,
-        salt: ([u8; 16], u32),
+        salt: Salt,
         kept: &[Secret],
     ) -> Result<Option<[u8; 32]>, Error> {
         let mut context = hmac::Context::with_key(&self.key);
-        context.update(&salt.0);
-        context.update(&salt.1.to_be_bytes());
+        context.update(&salt.bytes);
+        context.update(&salt.iterations.to_be_bytes());
         context.update(secret.as_bytes());
         let place = of_32(context.sign().as_ref());
         let is_kept = |key: &[u8; 32]| kept.iter().any(|kept| kept.stored_key == *key);
@@ -151,22 +152,47 @@ pub fn check(secret: &str) -> Result<(), Error> {
     if is_good { Ok(()) } else { Err(Error::BadSecret) }
 }
 
-/// Returns the salt of a user's secrets, and how often they are hashed. It is no secret, and it is the same for a name that nobody has.
-pub fn salt_of(cluster: u128, user: &UserName) -> ([u8; 16], u32) {
+/// The parameters with which a user's secrets are hashed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Salt {
+    pub(super) bytes: [u8; 16],
+    pub(super) iterations: u32,
+}
+
+impl Salt {
+    /// Returns the parameters for a salt and a number of PBKDF2 iterations.
+    #[must_use]
+    pub fn new(bytes: [u8; 16], iterations: u32) -> Self {
+        Self { bytes, iterations }
+    }
+
+    pub(super) fn of(user: &UserRecord) -> Self {
+        Self::new(user.salt, user.iterations)
+    }
+}
+
+/// Returns the salt of a new user. It is not secret, and a name without a user has one too.
+pub fn salt_of(cluster: u128, user: &UserName) -> Salt {
     let mut context = digest::Context::new(&digest::SHA256);
     context.update(b"alluvium user\0");
     context.update(&cluster.to_be_bytes());
     context.update(user.as_str().as_bytes());
     let mut salt = [0; 16];
     salt.copy_from_slice(&context.finish().as_ref()[..16]);
-    (salt, ITERATIONS)
+    Salt::new(salt, ITERATIONS)
 }
 
 /// Hashes a secret (RFC 5802 section 3).
-pub fn keys_of(secret: &str, (salt, iterations): ([u8; 16], u32)) -> Keys {
-    let iterations = NonZeroU32::new(iterations.max(1)).expect("it is at least one");
+pub fn keys_of(secret: &str, salt: Salt) -> Keys {
+    let iterations = NonZeroU32::new(salt.iterations.max(1)).expect("it is at least one");
     let mut salted = [0; 32];
-    pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, iterations, &salt, secret.as_bytes(), &mut salted);
+    pbkdf2::derive(
+        pbkdf2::PBKDF2_HMAC_SHA256,
+        iterations,
+        &salt.bytes,
+        secret.as_bytes(),
+        &mut salted,
+    );
     let key = hmac::Key::new(hmac::HMAC_SHA256, &salted);
     let client_key = hmac::sign(&key, b"Client Key");
     let stored_key = digest::digest(&digest::SHA256, client_key.as_ref());

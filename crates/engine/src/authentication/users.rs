@@ -16,7 +16,7 @@ use alluvium_types::{
 
 use crate::api::{Caller, Written};
 use crate::authentication::authenticator::Authenticator;
-use crate::authentication::secrets;
+use crate::authentication::secrets::{self, Salt};
 use crate::authentication::secrets::{draw_secret, token_of, token_parts};
 use crate::context::Context;
 use crate::error::Error;
@@ -175,8 +175,9 @@ impl UserAdmin {
                     // In earlier formats, apply would leave that to the new user.
                     Box::pin(self.proposer.require_format(IDENTITY_FORMAT)).await?;
                 }
-                let (salt, iterations) = secrets::salt_of(self.cx.cluster_id(), &name);
-                let secret = self.hashed(&secret, (salt, iterations)).await?;
+                let salt = secrets::salt_of(self.cx.cluster_id(), &name);
+                let secret = self.hashed(&secret, salt).await?;
+                let Salt { bytes: salt, iterations } = salt;
                 AccessChange::CreateUser { name, role, salt, iterations, secret }
             }
             AccessRequest::DropUser { name } => AccessChange::DropUser { name: name.parse()? },
@@ -188,7 +189,7 @@ impl UserAdmin {
                 let found = catalog::user(self.cx.view(), &user)?;
                 let found = found.ok_or_else(|| Rejection::UserNotFound { name: user.clone() });
                 let found = found.map_err(Error::Rejected)?;
-                let secret = self.hashed(&secret, (found.salt, found.iterations)).await?;
+                let secret = self.hashed(&secret, Salt::of(&found)).await?;
                 AccessChange::PutSecret { user, secret }
             }
             AccessRequest::DropSecret { user, name } => {
@@ -204,7 +205,7 @@ impl UserAdmin {
     }
 
     /// Returns what is kept of a secret.
-    async fn hashed(&self, new: &NewSecret, salt: ([u8; 16], u32)) -> Result<Secret, Error> {
+    async fn hashed(&self, new: &NewSecret, salt: Salt) -> Result<Secret, Error> {
         secrets::check(&new.text)?;
         let name = new.name.parse()?;
         let (stored_key, server_key) = self.authenticator.sign_ins.keys(&new.text, salt).await;

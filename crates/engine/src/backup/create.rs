@@ -242,7 +242,7 @@ impl BackupWriter {
         {
             return Ok(bytes);
         }
-        let copy = inventory.read_copy(file.dataset, (&file.bucket, &file.key), &digest).await;
+        let copy = inventory.read_copy(file.dataset, &file.bucket, &file.key, &digest).await;
         copy.ok_or_else(|| {
             let message =
                 format!("could not back up {}: {}", file.description(), error_chain(&error));

@@ -111,7 +111,7 @@ impl Repository {
             format: u32,
         }
         let key = name.key();
-        let bytes = self.read_checked(&key, (&name.blake3, 0), "a manifest").await?;
+        let bytes = self.read_checked(&key, &name.blake3, 0, "a manifest").await?;
         let invalid = |_| self.corrupt(&key, "a manifest", "is not valid");
         let Version { format } = serde_json::from_slice(&bytes).map_err(invalid)?;
         if FORMAT_VERSION < format {
@@ -182,13 +182,14 @@ impl Repository {
 
     /// Reads an object; `what` describes it for errors.
     pub(super) async fn get(&self, object: &Object, what: &str) -> Result<Bytes, Error> {
-        self.read_checked(&object.key(), (&object.blake3, object.bytes), what).await
+        self.read_checked(&object.key(), &object.blake3, object.bytes, what).await
     }
 
     async fn read_checked(
         &self,
         key: &Key,
-        (blake3, length): (&str, u64),
+        blake3: &str,
+        length: u64,
         what: &str,
     ) -> Result<Bytes, Error> {
         let read = self.link.read(&self.bucket, key, length).await;

@@ -163,7 +163,7 @@ async fn roll_forward(
     to: RestorePoint,
 ) -> Result<(), Error> {
     let log = next.log.as_ref().expect("the plan has checked it");
-    let landmarks = state.load_log(files.repository, (next, log)).await?;
+    let landmarks = state.load_log(files.repository, next, log).await?;
     let last = match to {
         RestorePoint::Newest => LogIndex(next.index),
         RestorePoint::Index(index) => index,

@@ -121,7 +121,8 @@ impl State {
     pub(super) async fn load_log(
         &mut self,
         repository: &Repository,
-        (next, Log { after, chunks }): (&Manifest, &Log),
+        next: &Manifest,
+        Log { after, chunks }: &Log,
     ) -> Result<Landmarks, Error> {
         let (log, handle, service) = self.scratch.open_log(SEGMENT_BYTES).await?;
         (self.log, self.service) = (log, service);

@@ -38,7 +38,7 @@ impl Verifier<'_> {
         let manifest = repository.manifest(name).await?;
         if let Some(log) = &manifest.log {
             if let Some((_, mut state)) = previous.filter(|(index, _)| *index == log.after) {
-                let replayed = state.load_log(repository, (&manifest, log)).await;
+                let replayed = state.load_log(repository, &manifest, log).await;
                 self.report(name, problem_of(replayed)?);
             } else {
                 for chunk in &log.chunks {

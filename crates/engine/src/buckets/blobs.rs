@@ -228,7 +228,7 @@ impl BlobStore {
         let place = shared_name(bucket)?;
         loop {
             let before = catalog::blob(self.cx.view(), bucket, name)?;
-            let read = self.blob_now((&place, name)).await;
+            let read = self.blob_now(&place, name).await;
             if read.is_ok() || catalog::blob(self.cx.view(), bucket, name)? == before {
                 return read;
             }
@@ -236,7 +236,7 @@ impl BlobStore {
         }
     }
 
-    async fn blob_now(&self, (place, name): (&BucketName, &str)) -> Result<BlobRead, Error> {
+    async fn blob_now(&self, place: &BucketName, name: &str) -> Result<BlobRead, Error> {
         let bucket = place.as_str();
         let index = self.proposer.linearizable().await?;
         let Some(record) = catalog::blob(self.cx.view(), bucket, name)? else {

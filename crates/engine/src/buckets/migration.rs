@@ -57,7 +57,7 @@ impl Migrator {
             // Before the copies are looked at: it may take long, and they grow old.
             self.inventory.await_all_files(self.cx.applied(), false).await?;
             let copied =
-                moves.begin((dataset, bucket), self.cx.clock.wall_ms(), self.cx.draw_number());
+                moves.begin(dataset, bucket, self.cx.clock.wall_ms(), self.cx.draw_number());
             let Some(mut copied) = copied else {
                 // Garbage collection looks for leftovers after every start, and once an hour.
                 let ended = self.cx.lifecycle.until_stopped(moves.await_not_emptying(dataset));
@@ -65,13 +65,13 @@ impl Migrator {
                 continue;
             };
             let address = address_of(self.cx.view(), bucket);
-            if !moves.confirm_address((dataset, bucket), &address) {
+            if !moves.confirm_address(dataset, bucket, &address) {
                 continue;
             }
             let target = self.inventory.buckets.bucket_to_fill(&copied.home).await?;
             // Before the files are listed: one that comes meanwhile is not among the copies.
             let files = catalog::files_hash(self.cx.view(), dataset)?;
-            Box::pin(self.copy_files((dataset, bucket), &target, &mut copied.files)).await?;
+            Box::pin(self.copy_files(dataset, bucket, &target, &mut copied.files)).await?;
             // Nothing keeps an unused bucket from being replaced while the files are copied.
             self.proposer.linearizable().await?;
             if address != address_of(self.cx.view(), bucket) {
@@ -84,7 +84,7 @@ impl Migrator {
             let mut replaced = copied.files.clone();
             replaced.retain(|file, _| is_gone(*file));
             let change = KeepChange::Move { bucket: copied.home, files };
-            moves.propose((dataset, bucket), copied.number, true);
+            moves.propose(dataset, bucket, copied.number, true);
             tries += 1;
             match self.proposer.propose(&caller, Command::Keep(Keep { dataset, change }), &[]).await
             {
@@ -92,7 +92,7 @@ impl Migrator {
                 Err(Error::Rejected(Rejection::NotMovable { reason: MoveFault::Changed }))
                     if tries < TRIES_MAX =>
                 {
-                    moves.propose((dataset, bucket), copied.number, false);
+                    moves.propose(dataset, bucket, copied.number, false);
                 }
                 moved => {
                     let index = moved?.index;
@@ -127,7 +127,8 @@ impl Migrator {
     /// Puts those attested files into another bucket that are not there yet, and reads each back.
     async fn copy_files(
         &self,
-        (dataset, bucket): (DatasetKey, &str),
+        dataset: DatasetKey,
+        bucket: &str,
         target: &Bucket,
         copied: &mut BTreeMap<FileId, Path>,
     ) -> Result<(), Error> {
@@ -157,7 +158,7 @@ impl Migrator {
                 }
             }
             let now_ms = self.cx.clock.wall_ms();
-            self.moves.record_copy((dataset, bucket), (record.file, &key), now_ms);
+            self.moves.record_copy(dataset, bucket, record.file, &key, now_ms);
             copied.insert(record.file, key);
         }
         Ok(())

@@ -202,14 +202,14 @@ impl Eraser {
         };
         if boundary.cause == Cause::Merge
             && let Some(holder) =
-                Box::pin(self.holder_behind_twins(&members, (boundary, &compared), request)).await?
+                Box::pin(self.holder_behind_twins(&members, boundary, &compared, request)).await?
         {
             return Ok(obstacle(&members[holder], Some(at)));
         }
         let Some(holder) = holder.map(|it| &members[it]) else { return Ok(None) };
         // Nothing tells whether the values of a former key were kept.
         if !search.uses_former_key()
-            && Box::pin(self.keeps_rows(&members, (boundary, &compared), request)).await?
+            && Box::pin(self.keeps_rows(&members, boundary, &compared, request)).await?
         {
             return Ok(Some(Obstacle::PASSED));
         }
@@ -221,7 +221,8 @@ impl Eraser {
     async fn holder_behind_twins(
         &self,
         members: &[Member<'_>],
-        view @ (boundary, compared): (Boundary, &Schema),
+        boundary: Boundary,
+        compared: &Schema,
         request: &Request,
     ) -> Result<Option<usize>, Error> {
         let (mut earlier, mut newest) = (BTreeSet::new(), BTreeMap::<_, (u64, u128)>::new());
@@ -235,7 +236,7 @@ impl Eraser {
                 }
                 earlier.insert((key, row.rest, position));
             };
-            self.read_written(member, view, request, &mut add).await?;
+            self.read_written(member, boundary, compared, request, &mut add).await?;
         }
         let differing = earlier.into_iter().filter_map(|(key, rest, position)| {
             let &(_, kept) = newest.get(&key)?;
@@ -249,7 +250,7 @@ impl Eraser {
                     found = found.or(holders.get(&row.rest).copied());
                 }
             };
-            self.read_written(member, view, request, &mut find).await?;
+            self.read_written(member, boundary, compared, request, &mut find).await?;
         }
         Ok(found)
     }
@@ -273,7 +274,7 @@ impl Eraser {
         for member in members.iter_mut().filter(|it| it.purged.is_some()) {
             let mut is_later = member.is_later;
             let mut add = |_, written| is_later |= written == Written::At;
-            self.read_written(member, (boundary, &none), request, &mut add).await?;
+            self.read_written(member, boundary, &none, request, &mut add).await?;
             member.is_later = is_later;
         }
         // A dropped branch cannot be told from a merge whose rows were all rewritten since.
@@ -287,7 +288,8 @@ impl Eraser {
     async fn keeps_rows(
         &self,
         members: &[Member<'_>],
-        view: (Boundary, &Schema),
+        boundary: Boundary,
+        compared: &Schema,
         request: &Request,
     ) -> Result<bool, Error> {
         let has_history = members.iter().any(|it| it.removed.is_some());
@@ -305,7 +307,7 @@ impl Eraser {
                 after.extend(is_after.then_some(row.rest));
                 versions.merged.extend((is_after && written == Written::At).then_some(row.rest));
             };
-            self.read_written(member, view, request, &mut add).await?;
+            self.read_written(member, boundary, compared, request, &mut add).await?;
         }
         keys.retain(|_, it| it.has_existed && !(it.has_outlasted && it.merged.is_empty()));
         let mut distinct = BTreeSet::from_iter(keys.values().flat_map(|it| &it.before).copied());
@@ -322,7 +324,7 @@ impl Eraser {
                     distinct.remove(&row.rest);
                 }
             };
-            self.read_written(member, view, request, &mut discard).await?;
+            self.read_written(member, boundary, compared, request, &mut discard).await?;
         }
         // Without the history, one table proves nothing about another: it may have been restored.
         let later = members.iter().filter(|it| it.is_later && it.has_keys && !has_history);
@@ -333,7 +335,8 @@ impl Eraser {
     async fn read_written(
         &self,
         &Member { table, is_later, .. }: &Member<'_>,
-        (Boundary { at, started, .. }, compared): (Boundary, &Schema),
+        Boundary { at, started, .. }: Boundary,
+        compared: &Schema,
         request: &Request,
         visit: &mut (dyn FnMut(Row, Written) + Send),
     ) -> Result<(), Error> {
@@ -349,7 +352,7 @@ impl Eraser {
                 index if index < at.0 => visit(row, Written::Before),
                 _ => visit(row, Written::After),
             };
-            let side = Side::upto((table, vec![(source, schema)]), LogIndex::MAX, compared);
+            let side = Side::upto(table, vec![(source, schema)], LogIndex::MAX, compared);
             self.read_side(&side, request, &mut each).await?;
         }
         Ok(())

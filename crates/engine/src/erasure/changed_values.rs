@@ -43,7 +43,8 @@ pub(super) struct Side<'a> {
 
 impl<'a> Side<'a> {
     pub(super) fn upto(
-        (table, sources): (&'a Covered, Vec<(&'a Source, &'a Schema)>),
+        table: &'a Covered,
+        sources: Vec<(&'a Source, &'a Schema)>,
         upto: LogIndex,
         compared: &'a Schema,
     ) -> Self {
@@ -118,7 +119,7 @@ impl<'a> Conversion<'a> {
         let branch = self.table.branch.as_ref().filter(|_| !self.is_inherited());
         match holder.record.dataset == self.table.record.dataset {
             true => holder.ambiguity(&format!("the values of {} {change}", listed(keyed))),
-            false => holder.predates((self.table, branch), keyed, &change, true),
+            false => holder.predates(self.table, branch, keyed, &change, true),
         }
     }
 }
@@ -160,17 +161,16 @@ impl Eraser {
         if earlier.is_empty() || converted.is_empty() {
             return Ok(());
         }
-        let earlier = Side::upto((table, earlier), upto, compared);
-        let converted = Side::upto((table, converted), upto, compared);
+        let earlier = Side::upto(table, earlier, upto, compared);
+        let converted = Side::upto(table, converted, upto, compared);
         // Rows that resemble no earlier one are new, unless other columns were converted too.
         let is_one_column = is_alike && after.version.0 == before.version.0 + 1;
-        let unexplained = self.unexplained((&earlier, &converted), request, is_one_column).await?;
+        let unexplained = self.unexplained(&earlier, &converted, request, is_one_column).await?;
         // Unrecorded, another column's `USING` rules out the key's only if there was just one.
         let is_recent = recorded_since(self.cx.view())? <= upto;
         let may_be_other = is_one_column || (is_alike && is_recent);
         if unexplained.is_empty()
-            || (may_be_other
-                && self.keeps_keys((&earlier, &converted), request, unexplained).await?)
+            || (may_be_other && self.keeps_keys(&earlier, &converted, request, unexplained).await?)
         {
             return Ok(());
         }
@@ -181,7 +181,8 @@ impl Eraser {
     /// side lacks.
     async fn unexplained(
         &self,
-        (earlier, converted): (&Side<'_>, &Side<'_>),
+        earlier: &Side<'_>,
+        converted: &Side<'_>,
         request: &Request,
         allows_new: bool,
     ) -> Result<Sample, Error> {
@@ -210,7 +211,8 @@ impl Eraser {
     /// are earlier ones, and not all other values are.
     async fn keeps_keys(
         &self,
-        (earlier, converted): (&Side<'_>, &Side<'_>),
+        earlier: &Side<'_>,
+        converted: &Side<'_>,
         request: &Request,
         mut sample: Sample,
     ) -> Result<bool, Error> {
@@ -252,7 +254,7 @@ impl Eraser {
                         first_null = Some((row.index, table, keyed.clone()));
                     }
                 };
-                let side = Side::upto((table, vec![(source, schema)]), LogIndex::MAX, &none);
+                let side = Side::upto(table, vec![(source, schema)], LogIndex::MAX, &none);
                 self.read_side(&side, request, &mut find).await?;
             }
         }
@@ -271,7 +273,7 @@ impl Eraser {
             let (keyless, others) =
                 table.rows().into_iter().partition(|it| it.1.key_columns.is_empty());
             for (rows, upto) in [(keyless, LogIndex::MAX), (others, upto)] {
-                self.read_side(&Side::upto((table, rows), upto, &compared), request, &mut note)
+                self.read_side(&Side::upto(table, rows, upto, &compared), request, &mut note)
                     .await?;
             }
         }
@@ -319,7 +321,7 @@ impl Eraser {
                 Ok(())
             };
             let columns = Vec::from_iter(schema.fields.iter().map(|it| it.name.clone()));
-            self.read(side.table, (source, schema), &columns, &mut each).await?;
+            self.read(side.table, source, schema, &columns, &mut each).await?;
         }
         Ok(())
     }

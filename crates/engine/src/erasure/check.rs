@@ -117,7 +117,7 @@ impl Eraser {
             rows.is_some_and(|rows| keys.iter().any(|key| rows.matches(key)))
         };
         loop {
-            let page = catalog::tombstone_page(self.cx.view(), table.dataset, (after, id))?;
+            let page = catalog::tombstone_page(self.cx.view(), table.dataset, after, id)?;
             if let Some((index, ..)) = page.iter().find(|(index, _, keys)| has_erased(*index, keys))
             {
                 return Ok(Some(format!(

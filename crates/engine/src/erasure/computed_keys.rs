@@ -50,8 +50,8 @@ fn obstacles_of(
                 let key =
                     table.history.get(conversion.version).and_then(|it| used.keyed(table, it));
                 if let Some(key) = key.filter(|it| it.key_ids().contains(&conversion.column)) {
-                    obstacles.extend(obstacle(search, used, (table, &key), conversion));
-                    changes.add_conversion(view, search, (table, conversion.at))?;
+                    obstacles.extend(obstacle(search, used, table, &key, conversion));
+                    changes.add_conversion(view, search, table, conversion.at)?;
                 }
             }
         }
@@ -63,7 +63,8 @@ fn obstacles_of(
 fn obstacle(
     search: &Search<'_>,
     used: UsedKey<'_>,
-    (table, key): (&Covered, &Schema),
+    table: &Covered,
+    key: &Schema,
     conversion: &ComputedColumn,
 ) -> Option<Obstacle> {
     let has_new_keys = table.record.dataset == search.named
@@ -80,18 +81,14 @@ fn obstacle(
     let has_history = converted.clone().any(|it| has_old_keys(&it));
     let table = converted.min_by_key(|it| it.record.dataset.incarnation).unwrap_or(table);
     Some(Obstacle {
-        refusal: Some(refusal(holder, (table, key), conversion)),
+        refusal: Some(refusal(holder, table, key, conversion)),
         history_before: has_history.then_some(conversion.at),
     })
 }
 
-fn refusal(
-    holder: &Covered,
-    (table, key): (&Covered, &Schema),
-    conversion: &ComputedColumn,
-) -> Error {
+fn refusal(holder: &Covered, table: &Covered, key: &Schema, conversion: &ComputedColumn) -> Error {
     let were = if conversion.is_certain { "were" } else { "may have been" };
     let change = format!("{were} changed together with their type, at index {}", conversion.at);
     let are_live = !holder.computed.contains(conversion);
-    holder.predates((table, table.branch.as_ref()), key, &change, are_live)
+    holder.predates(table, table.branch.as_ref(), key, &change, are_live)
 }

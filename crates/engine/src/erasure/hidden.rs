@@ -59,14 +59,14 @@ impl Eraser {
             for kind in HiddenKind::ALL {
                 let search = Box::pin(async {
                     let settings = settings_of(&place, variables());
-                    let store = open_hidden((&bucket, &place.url), settings, key_file(&place))?;
-                    let listed = self.list_kind(open, (&bucket, &store), kind).await?;
+                    let store = open_hidden(&bucket, &place.url, settings, key_file(&place))?;
+                    let listed = self.list_kind(open, &bucket, &store, kind).await?;
                     Ok::<_, Error>((store, listed))
                 });
                 let Some((store, listed)) = self.search(open, &bucket, search).await? else {
                     break;
                 };
-                let objects = self.suspects(open, (&bucket, kind), listed).await?;
+                let objects = self.suspects(open, &bucket, kind, listed).await?;
                 found.push(Hidden { bucket: bucket.clone(), kind, store, objects });
             }
         }
@@ -76,7 +76,8 @@ impl Eraser {
     async fn list_kind(
         &self,
         open: &Open,
-        (bucket, store): (&str, &HiddenObjects),
+        bucket: &str,
+        store: &HiddenObjects,
         kind: HiddenKind,
     ) -> Result<Vec<HiddenObject>, Error> {
         if self.inventory.buckets.bucket_to_empty(bucket).await?.is_none() {
@@ -96,7 +97,8 @@ impl Eraser {
     async fn suspects(
         &self,
         open: &Open,
-        (bucket, kind): (&str, HiddenKind),
+        bucket: &str,
+        kind: HiddenKind,
         listed: Vec<HiddenObject>,
     ) -> Result<Vec<(HiddenObject, TableObject)>, Error> {
         if listed.is_empty() {

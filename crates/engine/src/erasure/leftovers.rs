@@ -263,7 +263,7 @@ impl Search<'_> {
             return Ok(Verdict::Clean);
         };
         let matches = |key: &[u8]| erased.matches(key);
-        Ok(match count_twin_keys(reader.as_ref(), (&twin, &erased.schema), &matches).await {
+        Ok(match count_twin_keys(reader.as_ref(), &twin, &erased.schema, &matches).await {
             // A file that was planned after the request may have later rows with those keys.
             Ok((rows, matching)) if matching == 0 || Some(rows) == rows_now => Verdict::Clean,
             Ok(_) => Verdict::HasRows,

@@ -52,12 +52,12 @@ impl Eraser {
                         }
                         if !request.fits(&keyed) {
                             let found = origins.entry(key).or_default();
-                            found.add(request, (table, &keyed), &keys.slice(row, 1));
+                            found.add(request, table, &keyed, &keys.slice(row, 1));
                         }
                     }
                     Ok(())
                 };
-                self.read(table, (source, schema), &keyed.key_columns, &mut each).await?;
+                self.read(table, source, schema, &keyed.key_columns, &mut each).await?;
             }
         }
         for (key, Origins { has_exact, lossy }) in &origins {
@@ -77,12 +77,7 @@ impl Eraser {
 
 impl<'a> Origins<'a> {
     /// Adds the key columns of one row.
-    fn add(
-        &mut self,
-        request: &Request,
-        (table, keyed): (&'a Covered, &Schema),
-        row: &RecordBatch,
-    ) {
+    fn add(&mut self, request: &Request, table: &'a Covered, keyed: &Schema, row: &RecordBatch) {
         if request.casts_back(row) {
             self.has_exact = true;
         } else {

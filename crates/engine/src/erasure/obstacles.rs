@@ -98,7 +98,7 @@ impl Eraser {
             let found = if table.record.dataset == search.named { &mut own } else { &mut others };
             let mut add =
                 |row: Row| found.extend(row.is_erased.then_some((row.index, row.key, row.rest)));
-            let side = Side::upto((table, table.rows()), LogIndex::MAX, &compared);
+            let side = Side::upto(table, table.rows(), LogIndex::MAX, &compared);
             self.read_side(&side, search.request, &mut add).await?;
         }
         Ok((own, others))

@@ -50,6 +50,15 @@ pub(super) struct Plan {
     pub(super) seen: LogIndex,
 }
 
+/// What the scan for a plan has found.
+struct Findings {
+    /// The index that it has read at.
+    seen: LogIndex,
+    targets: Vec<ErasureTarget>,
+    /// What the targets may not reach.
+    unreached: Vec<String>,
+}
+
 impl Eraser {
     /// Finds the tables and rows of an erasure, or refuses it. It changes none of them.
     pub(super) async fn plan(&self, name: &str, keys: &TombstoneKeys) -> Result<Plan, Error> {
@@ -94,8 +103,9 @@ impl Eraser {
                 ));
             }
         }
-        let change =
-            self.first_step((&named, seen), (&tables, &request), (targets, unreached)).await?;
+        let change = self
+            .first_step(&named, &tables, &request, Findings { seen, targets, unreached })
+            .await?;
         let command = Command::Erasure(change);
         self.proposer.check_format(&command).await?;
         Ok(Plan { command, request, tables, erased, seen })
@@ -124,9 +134,10 @@ impl Eraser {
     /// members that cannot read it.
     async fn first_step(
         &self,
-        (named, seen): (&Target, LogIndex),
-        (tables, request): (&[Covered], &Request),
-        (targets, unreached): (Vec<ErasureTarget>, Vec<String>),
+        named: &Target,
+        tables: &[Covered],
+        request: &Request,
+        Findings { seen, targets, unreached }: Findings,
     ) -> Result<ErasureChange, Error> {
         let (dataset, salt) = (named.record.dataset, random_bytes());
         let newest = ErasureChange::BeginWithTargets { dataset, salt, seen, targets, unreached };
@@ -154,8 +165,8 @@ impl Eraser {
 
     fn has_former_tombstones(&self, table: &Covered) -> Result<bool, Error> {
         let Some(at) = table.history.rekeyed_at() else { return Ok(false) };
-        let range = (LogIndex(0), LogIndex(at.0.saturating_sub(1)));
-        Ok(!catalog::tombstone_page(self.cx.view(), table.record.dataset, range)?.is_empty())
+        let (dataset, upto) = (table.record.dataset, LogIndex(at.0.saturating_sub(1)));
+        Ok(!catalog::tombstone_page(self.cx.view(), dataset, LogIndex(0), upto)?.is_empty())
     }
 
     /// Counts the rows that a table would lose. Its sources were listed after `seen`, so that no
@@ -193,7 +204,7 @@ impl Eraser {
                     }
                 })
             };
-            self.read(table, (source, schema), &selector.schema.key_columns, &mut add).await?;
+            self.read(table, source, schema, &selector.schema.key_columns, &mut add).await?;
             for (row, count) in found {
                 let is_deleted =
                     deleted_at.get(&row.1).is_some_and(|at| row.0.max(folded_to) < *at);

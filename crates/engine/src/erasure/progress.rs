@@ -76,7 +76,8 @@ impl Progress {
     pub(super) fn blocker(
         &self,
         queue: &[(LogIndex, ErasureRecord)],
-        (id, own): (LogIndex, &ErasureRecord),
+        id: LogIndex,
+        own: &ErasureRecord,
     ) -> Option<LogIndex> {
         let blocks = |(other, record): &&(LogIndex, ErasureRecord)| match record.stage {
             ErasureStage::Rewriting => *other < id && self.of(*other).failure.is_none(),

@@ -95,7 +95,7 @@ impl EraseJob {
         for (id, record) in &queue {
             let is_busy = |other: &Known| other.clean.is_none() && overlap(record, &other.record);
             if self.known.values().any(is_busy)
-                || eraser.progress.blocker(&queue, (*id, record)).is_some()
+                || eraser.progress.blocker(&queue, *id, record).is_some()
             {
                 continue;
             }

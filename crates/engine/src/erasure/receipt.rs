@@ -190,7 +190,7 @@ impl Eraser {
             return Ok(None);
         };
         let report = self.progress.of(id);
-        Ok(match self.progress.blocker(&queue, (id, record)) {
+        Ok(match self.progress.blocker(&queue, id, record) {
             Some(other) => Some(format!("waiting for erasure {other}")),
             None => report.failure.or(report.activity),
         })

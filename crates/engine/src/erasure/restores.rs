@@ -30,7 +30,8 @@ impl KeyChanges {
         &mut self,
         view: &dyn View,
         search: &Search<'_>,
-        (table, at): (&Covered, LogIndex),
+        table: &Covered,
+        at: LogIndex,
     ) -> Result<(), Error> {
         let has_made_it = |table: &Covered| {
             table.history.entries[0].since < at
@@ -77,7 +78,7 @@ impl Eraser {
                 && let until = lineage[lineage.len() - LINEAGE_MAX].index
                 && let Some(&last) = changes.range(..until).next_back()
             {
-                obstacles.extend(unexplained_truncation(self.cx.view(), table, (last, until))?);
+                obstacles.extend(unexplained_truncation(self.cx.view(), table, last, until)?);
                 unknown.insert(source, until);
             }
             for record in lineage {
@@ -121,7 +122,7 @@ impl Eraser {
                 }
             };
             for table in &group.tables {
-                let side = Side::upto((table, table.rows()), group.origin, &none);
+                let side = Side::upto(table, table.rows(), group.origin, &none);
                 self.read_side(&side, search.request, &mut add).await?;
             }
             if !is_connected {
@@ -158,7 +159,7 @@ impl Eraser {
                 }
             };
             for table in &group.tables {
-                let side = Side::upto((table, table.rows()), LogIndex::MAX, &compared);
+                let side = Side::upto(table, table.rows(), LogIndex::MAX, &compared);
                 self.read_side(&side, search.request, &mut add).await?;
                 sides.push(side);
             }
@@ -185,7 +186,8 @@ impl Eraser {
 fn unexplained_truncation(
     view: &dyn View,
     table: &Covered,
-    (change, until): (LogIndex, LogIndex),
+    change: LogIndex,
+    until: LogIndex,
 ) -> Result<Option<Obstacle>, Error> {
     let oldest = catalog::dataset(view, table.record.dataset, table.record.floor)?;
     if oldest.is_some_and(|it| change <= it.floor) || !table.may_be_truncated_before(until) {

@@ -53,10 +53,10 @@ impl Eraser {
                 let schema = catalog::schema(view, dataset, file.schema_version, LogIndex::MAX)?;
                 let Some(selector) = keys.select(&history, &schema) else { continue };
                 self.note(format!("reading file {nth} of {} of table {}", files.len(), table.name));
-                match self.rows_in((table, file), &selector, id).await? {
+                match self.rows_in(table, file, &selector, id).await? {
                     rows if rows.is_empty() => drop(clean.insert(object)),
                     rows => {
-                        self.replace(id, (table, file), rows).await?;
+                        self.replace(id, table, file, rows).await?;
                         is_clean = false;
                     }
                 }
@@ -68,7 +68,8 @@ impl Eraser {
     /// Returns the rows that one rewrite of a file removes.
     async fn rows_in(
         &self,
-        (table, file): (&DatasetRecord, &FileRecord),
+        table: &DatasetRecord,
+        file: &FileRecord,
         selector: &RowSelector<'_>,
         id: LogIndex,
     ) -> Result<Vec<(LogIndex, u64)>, Error> {
@@ -91,7 +92,8 @@ impl Eraser {
     async fn replace(
         &self,
         erasure: LogIndex,
-        (table, file): (&DatasetRecord, &FileRecord),
+        table: &DatasetRecord,
+        file: &FileRecord,
         rows: Vec<(LogIndex, u64)>,
     ) -> Result<(), Error> {
         let (dataset, generation) = (table.dataset, file.generation);

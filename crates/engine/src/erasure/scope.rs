@@ -86,7 +86,8 @@ impl Covered {
     /// when and how, and `branch` is the one on which that table did so.
     pub(super) fn predates(
         &self,
-        (table, branch): (&Self, Option<&String>),
+        table: &Self,
+        branch: Option<&String>,
         key: &Schema,
         change: &str,
         are_live: bool,

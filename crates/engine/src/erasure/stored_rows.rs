@@ -122,7 +122,8 @@ impl Eraser {
     pub(super) async fn read(
         &self,
         table: &Covered,
-        (source, schema): (&Source, &Schema),
+        source: &Source,
+        schema: &Schema,
         columns: &[String],
         visit: Visit<'_>,
     ) -> Result<(), Error> {

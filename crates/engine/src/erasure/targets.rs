@@ -54,6 +54,14 @@ impl Evidence {
     }
 }
 
+/// The two keys by which a row is read.
+struct KeySchemas<'a> {
+    /// A key that its table has had.
+    own: &'a Schema,
+    /// The key of the request, if the row has those columns.
+    requested: Option<&'a Schema>,
+}
+
 impl Eraser {
     /// Returns the targets of a family. It reads rows only if the family has rows under another key.
     pub(super) async fn targets(
@@ -102,8 +110,8 @@ impl Eraser {
                         RowKey::Unknown | RowKey::Other => {}
                     }
                 };
-                let keys = (&own, Some(&requested));
-                self.read_values((table, source), keys, request, &mut add).await?;
+                let keys = KeySchemas { own: &own, requested: Some(&requested) };
+                self.read_values(table, source, keys, request, &mut add).await?;
             }
         }
         match unlinked.filter(|_| !is_linked) {
@@ -142,8 +150,8 @@ impl Eraser {
                     }
                 };
                 let requested = table.with_requested(schema);
-                self.read_values((table, source), (&own, requested.as_ref()), request, &mut add)
-                    .await?;
+                let keys = KeySchemas { own: &own, requested: requested.as_ref() };
+                self.read_values(table, source, keys, request, &mut add).await?;
             }
         }
         if let Some((_, (table, key))) = blamed.iter().find(|it| found[it.0].is_erased().is_none())
@@ -173,8 +181,9 @@ impl Eraser {
     /// Passes the key of `own` in each row to `visit`, with what it has in that of `requested`.
     async fn read_values(
         &self,
-        (table, source): (&Covered, &Source),
-        (own, requested): (&Schema, Option<&Schema>),
+        table: &Covered,
+        source: &Source,
+        KeySchemas { own, requested }: KeySchemas<'_>,
         request: &Request,
         visit: &mut (dyn FnMut(&[u8], RowKey) + Send),
     ) -> Result<(), Error> {
@@ -186,7 +195,7 @@ impl Eraser {
             let rows = request.classify(requested, batch)?;
             encoder.encode_present_rows(batch, |row, value| visit(value, rows[row]))
         };
-        self.read(table, (source, schema), &columns, &mut each).await
+        self.read(table, source, schema, &columns, &mut each).await
     }
 }
 

@@ -144,7 +144,7 @@ impl Eraser {
                 }
             }
             for copy in copies {
-                changes.add_conversion(self.cx.view(), search, (copy.table, copy.after.since))?;
+                changes.add_conversion(self.cx.view(), search, copy.table, copy.after.since)?;
             }
             obstacles.extend(found);
         }
@@ -172,7 +172,7 @@ impl Eraser {
                 older.insert((row.index, row.key));
             }
         };
-        self.read_side(&Side::upto((table, later), at, &none), request, &mut add).await?;
+        self.read_side(&Side::upto(table, later, at, &none), request, &mut add).await?;
         if has_written && !conversion.is_inherited() {
             return Ok(false);
         }
@@ -184,7 +184,7 @@ impl Eraser {
             let mut find = |row: Row| has_outlasted |= older.contains(&(row.index, row.key));
             // Later, one entry may have written the same key to both.
             let upto = at.min(last_shared(self.cx.view(), [table, holder])?);
-            let earlier = Side::upto((holder, conversion.earlier_rows(holder)), upto, &none);
+            let earlier = Side::upto(holder, conversion.earlier_rows(holder), upto, &none);
             self.read_side(&earlier, request, &mut find).await?;
         }
         Ok(has_outlasted)

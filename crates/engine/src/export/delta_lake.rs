@@ -80,7 +80,7 @@ impl Writer {
                 return wrote_ns;
             }
             if exporter.holds.is_exported(&dataset.bucket) {
-                let took = self.export(exporter, (dataset, manifest)).await;
+                let took = self.export(exporter, dataset, manifest).await;
                 wrote_ns = wrote_ns.saturating_add(took);
             } else {
                 // Another node writes it now, and what was known of it is of the past.
@@ -113,7 +113,8 @@ impl Writer {
     async fn export(
         &mut self,
         exporter: &DeltaExporter,
-        (dataset, manifest): (&DatasetRecord, &OutsideKey),
+        dataset: &DatasetRecord,
+        manifest: &OutsideKey,
     ) -> u64 {
         let key = dataset.dataset;
         if self.tables.get(&key).is_some_and(|table| table.bucket != dataset.bucket) {
@@ -133,7 +134,7 @@ impl Writer {
             return 0;
         }
         let tried = exporter.export_table(dataset, table).await;
-        table.pacing.record(&exporter.cx, (key, BUDGET), began, tried.as_ref().copied())
+        table.pacing.record(&exporter.cx, key, BUDGET, began, tried.as_ref().copied())
     }
 
     /// Deletes the Delta logs of the tables that this job saw go. Returns whether all are gone.

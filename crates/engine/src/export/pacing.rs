@@ -54,7 +54,8 @@ impl Pacing {
     pub(super) fn record(
         &mut self,
         cx: &Context,
-        (key, budget): (DatasetKey, Budget),
+        key: DatasetKey,
+        budget: Budget,
         began_ns: u64,
         outcome: Result<bool, &Error>,
     ) -> u64 {

@@ -302,7 +302,7 @@ impl Materializer {
         let (name, key) = (bucket.name().to_owned(), object.to_string());
         let cause = alluvium_storage::Error::FileHash { bucket: name, key };
         let bytes = self.fetch_attested(context, record, cause.into()).await?;
-        self.replace_file(bucket, (file, &object), bytes).await
+        self.replace_file(bucket, file, &object, bytes).await
     }
 
     /// Reads the attested bytes from another member or from a rescue copy. `cause` is why this node
@@ -322,7 +322,7 @@ impl Materializer {
             PeerFile::Nowhere => true,
             PeerFile::Unclear => false,
         };
-        self.inventory.read_copy(dataset, (bucket, &object), &digest).await.ok_or_else(|| {
+        self.inventory.read_copy(dataset, bucket, &object, &digest).await.ok_or_else(|| {
             let rows =
                 format!("{} in table \"{}\"", describe_rows(attested), context.dataset.name).into();
             Error::NotHad { file, rows, is_nowhere, source: Box::new(cause) }

@@ -26,6 +26,13 @@ const DIRECTORY: &str = alluvium_storage::layout::CANDIDATES_DIR;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fingerprint([u8; 32]);
 
+/// The object of a data file in this node's bucket.
+#[derive(Clone, Copy)]
+pub(super) struct FileObject<'a> {
+    pub(super) bucket: &'a Bucket,
+    pub(super) object: &'a Path,
+}
+
 impl Fingerprint {
     /// Computes the fingerprint from the hashes of a file's blocks.
     pub fn of(blocks: &[u128]) -> Self {
@@ -69,7 +76,7 @@ impl Materializer {
     pub(super) async fn fetch_candidate(
         &self,
         member: &LeaderHint,
-        (bucket, object): (&Bucket, &Path),
+        FileObject { bucket, object }: FileObject<'_>,
         expected: Fingerprint,
         made: &Attested,
     ) -> Result<Option<FileDigest>, Error> {
@@ -137,7 +144,7 @@ impl Materializer {
             {
                 if !matches!(Fingerprint::read(bucket, &object).await, Ok(Some(own)) if own == fingerprint)
                 {
-                    self.replace_file(bucket, (file, &object), bytes).await?;
+                    self.replace_file(bucket, file, &object, bytes).await?;
                 }
                 self.inventory.local.note_ready((dataset, file), record.generation, bucket.name());
             }
@@ -150,7 +157,8 @@ impl Materializer {
     pub(crate) async fn replace_file(
         &self,
         bucket: &Bucket,
-        (file, object): (FileId, &Path),
+        file: FileId,
+        object: &Path,
         bytes: Bytes,
     ) -> Result<(), Error> {
         // Queries wait until the caller marks it ready.

@@ -67,7 +67,8 @@ impl FileInventory {
     pub(crate) async fn read_copy(
         &self,
         dataset: DatasetKey,
-        (bucket, key): (&str, &Path),
+        bucket: &str,
+        key: &Path,
         digest: &FileDigest,
     ) -> Option<Bytes> {
         let places = async {
@@ -111,14 +112,16 @@ impl FileInventory {
         }
         let key = file_key(dataset, record);
         let digest = storage_digest(&attested.digest);
-        let place = (context.bucket.name(), &key);
+        let bucket = context.bucket.name();
         // A place without its marker lacks every file, and is not ours.
-        self.buckets.bucket_in_use(place.0).await?;
-        let Some(bytes) = self.read_copy(dataset, place, &digest).await else { return Ok(false) };
+        self.buckets.bucket_in_use(bucket).await?;
+        let Some(bytes) = self.read_copy(dataset, bucket, &key, &digest).await else {
+            return Ok(false);
+        };
         match context.bucket.kind() {
             BucketKind::PerNode => context.bucket.set_aside(&key).await?,
             BucketKind::Shared if context.bucket.head(&key).await?.is_none() => {}
-            BucketKind::Shared if self.buckets.rescue_of(place.0)?.is_none() => return Ok(false),
+            BucketKind::Shared if self.buckets.rescue_of(bucket)?.is_none() => return Ok(false),
             BucketKind::Shared => context.bucket.delete(&key).await?,
         }
         context.bucket.put_new(&key, bytes).await?;

@@ -98,7 +98,7 @@ impl GarbageCollector {
                 kept.push(record.since);
                 continue;
             }
-            let deletion = self.cx.unless_stopping(self.sweep_file((dataset, file), &record));
+            let deletion = self.cx.unless_stopping(self.sweep_file(dataset, file, &record));
             let swept = if deletes { deletion.await } else { Ok(()) };
             match swept {
                 Ok(()) => {
@@ -119,7 +119,7 @@ impl GarbageCollector {
                 }
             }
         }
-        let waits = self.leave(cleanup, (incomplete, seen), everywhere).await?;
+        let waits = self.leave(cleanup, incomplete, seen, everywhere).await?;
         self.record(done, kept.into_iter().chain(waits).min(), applied).await?;
         failed.map_or(Ok(()), Err)
     }
@@ -160,7 +160,8 @@ impl GarbageCollector {
 
     async fn sweep_file(
         &self,
-        (dataset, file): (DatasetKey, FileId),
+        dataset: DatasetKey,
+        file: FileId,
         record: &SweepRecord,
     ) -> Result<(), Error> {
         let Some(bucket) = self.inventory.buckets.bucket_to_empty(&record.bucket).await? else {

@@ -35,7 +35,8 @@ impl GarbageCollector {
     pub(super) async fn leave(
         &self,
         cleanup: &mut MoveCleanup,
-        (incomplete, seen): (&BTreeSet<DatasetKey>, LogIndex),
+        incomplete: &BTreeSet<DatasetKey>,
+        seen: LogIndex,
         everywhere: Option<LogIndex>,
     ) -> Result<Option<LogIndex>, Error> {
         let mut waits: Option<LogIndex> = None;

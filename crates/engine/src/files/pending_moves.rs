@@ -74,7 +74,8 @@ impl PendingMoves {
     /// dataset's leftovers are deleted. `number` is random, and names the location of new copies.
     pub fn begin(
         &self,
-        (dataset, bucket): (DatasetKey, &str),
+        dataset: DatasetKey,
+        bucket: &str,
         now_ms: u64,
         number: u64,
     ) -> Option<Copied> {
@@ -100,8 +101,8 @@ impl PendingMoves {
 
     /// Returns whether the copies are at the bucket's present address. Otherwise they are forgotten:
     /// they are in another bucket, which had the same name.
-    pub fn confirm_address(&self, place: (DatasetKey, &str), address: &str) -> bool {
-        let (mut known, place) = (self.known(), (place.0, place.1.to_owned()));
+    pub fn confirm_address(&self, dataset: DatasetKey, bucket: &str, address: &str) -> bool {
+        let (mut known, place) = (self.known(), (dataset, bucket.to_owned()));
         let Some(copied) = known.copied.get_mut(&place) else { return false };
         let is_same = copied.address.get_or_insert_with(|| address.to_owned()) == address;
         if !is_same {
@@ -111,8 +112,14 @@ impl PendingMoves {
     }
 
     /// Takes note of a copy that was made.
-    pub fn record_copy(&self, place: (DatasetKey, &str), file: (FileId, &Path), now_ms: u64) {
-        let ((dataset, bucket), (file, key)) = (place, file);
+    pub fn record_copy(
+        &self,
+        dataset: DatasetKey,
+        bucket: &str,
+        file: FileId,
+        key: &Path,
+        now_ms: u64,
+    ) {
         if let Some(copied) = self.known().copied.get_mut(&(dataset, bucket.to_owned())) {
             copied.files.insert(file, key.clone());
             copied.newest_ms = now_ms;
@@ -120,8 +127,8 @@ impl PendingMoves {
     }
 
     /// Takes note that an entry is proposed which names the home of the copies, or that it was refused.
-    pub fn propose(&self, place: (DatasetKey, &str), number: u64, is_proposed: bool) {
-        let place = (place.0, place.1.to_owned());
+    pub fn propose(&self, dataset: DatasetKey, bucket: &str, number: u64, is_proposed: bool) {
+        let place = (dataset, bucket.to_owned());
         let mut known = self.known();
         if let Some(copied) = known.copied.get_mut(&place).filter(|copied| copied.number == number)
         {

@@ -20,7 +20,7 @@ use futures::stream::FuturesUnordered;
 use object_store::path::Path;
 
 use crate::error::Error;
-use crate::files::candidates::Fingerprint;
+use crate::files::candidates::{FileObject, Fingerprint};
 use crate::files::jobs::FileKey;
 use crate::files::materializer::Materializer;
 
@@ -138,18 +138,14 @@ impl Materializer {
             let is_intact = stored == Some(Fingerprint::of(&written.digest.blocks));
             return Ok(made.filter(|_| is_intact));
         }
-        Box::pin(self.cx.unless_stopping(self.copy_from_leader((&bucket, &object), written)))
-            .await?;
+        let place = FileObject { bucket: &bucket, object: &object };
+        Box::pin(self.cx.unless_stopping(self.copy_from_leader(place, written))).await?;
         Ok(made)
     }
 
     /// Stores the leader's version of a planned file as a candidate, if only its bytes differ.
-    async fn copy_from_leader(
-        &self,
-        place: (&Bucket, &Path),
-        made: &Attested,
-    ) -> Result<(), Error> {
-        let (bucket, object) = place;
+    async fn copy_from_leader(&self, place: FileObject<'_>, made: &Attested) -> Result<(), Error> {
+        let FileObject { bucket, object } = place;
         let Some(leader) = self.cx.other_leader() else { return Ok(()) };
         let Some(theirs) = self.fingerprint_at(&leader, bucket, object).await else {
             return Ok(());
@@ -178,7 +174,7 @@ impl Materializer {
         let object = file_key(dataset, plan);
         let home = self.inventory.home_of(dataset)?;
         let bucket = self.inventory.buckets.get(&home)?;
-        let (place, leader) = ((&bucket, &object), self.cx.node_id());
+        let (place, leader) = (FileObject { bucket: &bucket, object: &object }, self.cx.node_id());
         let own = Fingerprint::of(&made.digest.blocks);
         let (mut holders, mut asked) = (Holders::default(), BTreeSet::from([leader]));
         let (mut asking, mut polls) = (FuturesUnordered::new(), 0);
@@ -192,8 +188,8 @@ impl Materializer {
             if holders.is_majority(own, leader, voters) {
                 return Ok(true);
             }
-            if let Some(version) = holders.take_adoptable(leader, voters)
-                && self.adopt(place, version, made).await?
+            if let Some((bytes, nodes)) = holders.take_adoptable(leader, voters)
+                && self.adopt(place, bytes, nodes, made).await?
             {
                 // The voters may have changed while the file was copied.
                 return Ok(self.cx.raft.membership().get_joint_config() == voters);
@@ -230,8 +226,9 @@ impl Materializer {
     /// continue when those members run a release that cannot fetch the leader's version.
     async fn adopt(
         &self,
-        place: (&Bucket, &Path),
-        (bytes, nodes): (Fingerprint, BTreeSet<u64>),
+        place: FileObject<'_>,
+        bytes: Fingerprint,
+        nodes: BTreeSet<u64>,
         made: &mut Attested,
     ) -> Result<bool, Error> {
         for member in self.cx.members().into_iter().filter(|member| nodes.contains(&member.node)) {
@@ -250,7 +247,7 @@ impl Materializer {
     async fn next_version(
         &self,
         member: LeaderHint,
-        (bucket, object): (&Bucket, &Path),
+        FileObject { bucket, object }: FileObject<'_>,
         wanted: Fingerprint,
         known: Option<Fingerprint>,
     ) -> (LeaderHint, Fingerprint) {

@@ -35,7 +35,8 @@ pub(super) fn summary(problems: &[String]) -> Option<String> {
 
 /// Returns the name here. In a whole PostgreSQL database, it includes any schema but `public`.
 fn name_for(
-    (schema, connector): (&DatasetName, &SchemaConnector),
+    schema: &DatasetName,
+    connector: &SchemaConnector,
     dialect: Dialect,
     table: &Listed,
 ) -> String {
@@ -78,7 +79,7 @@ impl Importer {
                 Some("drop its connector first with `alluvium connector drop`"),
             ));
         }
-        let (tables, problems) = self.new_tables((&name, connector), &[], import.mode).await?;
+        let (tables, problems) = self.new_tables(&name, connector, &[], import.mode).await?;
         if let Some(message) = summary(&problems) {
             return Err(invalid(
                 message,
@@ -111,13 +112,14 @@ impl Importer {
     /// Returns the source tables that a schema connector should add, and why it cannot add the others.
     pub(super) async fn new_tables(
         &self,
-        schema: (&DatasetName, &SchemaConnector),
+        schema: &DatasetName,
+        connector: &SchemaConnector,
         dropped: &[String],
         mode: LoadMode,
     ) -> Result<(Vec<NewTable>, Vec<String>), Error> {
-        let key = SourceKey::new(&schema.1.url, &schema.1.password);
+        let key = SourceKey::new(&connector.url, &connector.password);
         let source = key.source()?;
-        let (mut listed, mut problems) = self.unfollowed(schema, dropped).await?;
+        let (mut listed, mut problems) = self.unfollowed(schema, connector, dropped).await?;
         let (mut tables, mut taken) = (Vec::new(), BTreeSet::new());
         let free =
             CONNECTORS_MAX.saturating_sub(catalog::connectors(self.executor.cx.view())?.len());
@@ -136,7 +138,7 @@ impl Importer {
         let mut survey = source.survey(&names, &self.owner_of(&key), None).await?;
         for table in listed {
             let (name, source_table) =
-                (name_for(schema, source.address.dialect, &table), table.source_table);
+                (name_for(schema, connector, source.address.dialect, &table), table.source_table);
             let import = Import {
                 mode,
                 ..Import::new(&name, source.address.clone(), Selection::Table(source_table.clone()))
@@ -158,27 +160,28 @@ impl Importer {
     /// Lists the source tables that are neither followed nor left out. One that is both is a problem.
     async fn unfollowed(
         &self,
-        schema: (&DatasetName, &SchemaConnector),
+        schema: &DatasetName,
+        connector: &SchemaConnector,
         dropped: &[String],
     ) -> Result<(Vec<Listed>, Vec<String>), Error> {
-        let key = SourceKey::new(&schema.1.url, &schema.1.password);
+        let key = SourceKey::new(&connector.url, &connector.password);
         let (source, known) = (key.source()?, self.tables_of(&key)?);
         let pattern = |text: &String| {
             Pattern::new(text)
                 .map_err(|error| invalid(format!("invalid pattern {text:?}: {}", error.msg), None))
         };
-        let excluded = schema.1.excluded.iter().map(pattern).collect::<Result<Vec<_>, _>>()?;
+        let excluded = connector.excluded.iter().map(pattern).collect::<Result<Vec<_>, _>>()?;
         let (members, own): (Vec<_>, Vec<_>) =
-            known.iter().partition(|it| it.state.schema.as_ref() == Some(schema.0));
+            known.iter().partition(|it| it.state.schema.as_ref() == Some(schema));
         let (mut listed, mut problems) =
-            (source.list(schema.1.schema.as_deref()).await?, Vec::new());
+            (source.list(connector.schema.as_deref()).await?, Vec::new());
         listed.retain(|it| {
             let names = [&it.table, &format!("{}.{}", it.schema, it.table), &it.source_table];
             // A table can be followed by itself first, to choose its types.
             let is_own = own.iter().any(|own| {
                 names.contains(&own.source_table())
                     && self.executor.cx.name_of(own.dataset)
-                        == name_for(schema, source.address.dialect, it)
+                        == name_for(schema, connector, source.address.dialect, it)
             });
             let is_member = members.iter().any(|member| *member.source_table() == it.source_table);
             let is_excluded =

@@ -100,7 +100,7 @@ impl Indexer {
             Some(settings) => record.options.with(settings, &index.column).ok().map(|it| it.params),
         };
         let is_done = match proposed {
-            Some(proposed) => self.run_trial(table, (index, current), proposed).await?,
+            Some(proposed) => self.run_trial(table, index, current, proposed).await?,
             None => true,
         };
         if let Some(request) = request.filter(|_| is_done) {
@@ -113,7 +113,8 @@ impl Indexer {
     async fn run_trial(
         &self,
         table: &IndexedTable,
-        (index, current): (&StoredIndex, &Segment),
+        index: &StoredIndex,
+        current: &Segment,
         proposed: IndexParams,
     ) -> Result<bool, Error> {
         let (cx, record) = (&self.lance.cx, &index.record);
@@ -133,12 +134,9 @@ impl Indexer {
             |it: &&Segment| it.label == new.label && it.file == new.file && it.effort.is_some();
         let built = segments.iter().find(is_built).filter(|_| segments.contains(current));
         let Some(built) = built else { return Ok(false) };
-        let queries = evaluation::queries(
-            (cx, &self.query),
-            (&table.record, index),
-            (version.as_ref(), new.file),
-        )
-        .await?;
+        let queries =
+            evaluation::queries(cx, &self.query, &table.record, index, version.as_ref(), new.file)
+                .await?;
         let Some(queries) = queries else { return Ok(false) };
         let contenders = [(current, &record.options.params), (built, &proposed)];
         let [champion, challenger] =

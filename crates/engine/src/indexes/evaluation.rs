@@ -31,9 +31,12 @@ fn unusable(set: &DatasetRecord, reason: &str) -> Error {
 
 /// Returns the queries that judge an index on a file. Without an evaluation set, they are its vectors.
 pub(super) async fn queries(
-    (cx, engine): (&Context, &QueryEngine),
-    (table, index): (&DatasetRecord, &StoredIndex),
-    (version, file): (&dyn IndexedVersion, FileId),
+    cx: &Context,
+    engine: &QueryEngine,
+    table: &DatasetRecord,
+    index: &StoredIndex,
+    version: &dyn IndexedVersion,
+    file: FileId,
 ) -> Result<Option<Queries>, Error> {
     let set = catalog::tuning(cx.view(), table.dataset, &index.record.name)?.evaluation;
     let set = set.map(|it| catalog::dataset(cx.view(), it, LogIndex::MAX)).transpose()?.flatten();

@@ -344,9 +344,12 @@ impl Indexer {
         };
         let used = set()?;
         let queries = evaluation::queries(
-            (&self.lance.cx, &self.query),
-            (&table.record, index),
-            (table.version.as_ref(), segment.file),
+            &self.lance.cx,
+            &self.query,
+            &table.record,
+            index,
+            table.version.as_ref(),
+            segment.file,
         )
         .await?;
         let Some(queries) = queries else { return Ok(false) };

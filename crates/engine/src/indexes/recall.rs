@@ -53,7 +53,8 @@ pub(super) fn vectors(batch: &RecordBatch) -> impl Iterator<Item = Option<&[f32]
 /// Calls `each` with the position and the value of every vector in a file.
 async fn scan(
     version: &dyn IndexedVersion,
-    (file, column): (FileId, &SchemaRef),
+    file: FileId,
+    column: &SchemaRef,
     mut each: impl FnMut(u32, &[f32]),
 ) -> Result<(), Error> {
     let (mut reader, mut positions) = (version.read(file, column).await?, 0..);
@@ -105,7 +106,7 @@ impl Queries {
         let column = column_of(index);
         let rows = u32::try_from(stored.twin.rows).unwrap_or(u32::MAX);
         let (mut queries, mut next, mut vectors) = (Vec::new(), 0, 0);
-        scan(version, (file, &column), |position, vector| {
+        scan(version, file, &column, |position, vector| {
             let has_distance = distance(metric, vector, vector).is_finite();
             vectors += u64::from(has_distance);
             if next <= position && has_distance {
@@ -114,7 +115,7 @@ impl Queries {
             }
         })
         .await?;
-        scan(version, (file, &column), |position, vector| {
+        scan(version, file, &column, |position, vector| {
             for query in queries.iter_mut().filter(|query| query.position != position) {
                 let distance = distance(metric, &query.vector, vector);
                 let rank = query.nearest.partition_point(|other| *other <= distance);
@@ -139,7 +140,7 @@ impl Queries {
     ) -> Result<Recall, Error> {
         let mut hits = 0;
         for query in &self.queries {
-            hits += self.hits(version, (segment, params), query).await?;
+            hits += self.hits(version, segment, params, query).await?;
         }
         Ok(self.share(hits))
     }
@@ -163,7 +164,7 @@ impl Queries {
         {
             for ((segment, params), runs) in &mut results {
                 let began_ns = clock.monotonic_ns();
-                let hits = self.hits(version, (segment, params.search), query).await?;
+                let hits = self.hits(version, segment, params.search, query).await?;
                 let took_ns = clock.monotonic_ns().saturating_sub(began_ns);
                 runs[number] = (hits, runs[number].1.min(took_ns));
             }
@@ -183,7 +184,8 @@ impl Queries {
     async fn hits(
         &self,
         version: &dyn IndexedVersion,
-        (segment, params): (&Segment, SearchParams),
+        segment: &Segment,
+        params: SearchParams,
         query: &Query,
     ) -> Result<usize, Error> {
         let params = segment.params(params);

@@ -34,7 +34,7 @@ pub(crate) async fn open_log(
         (opened, _) => return opened,
     };
     tracing::error!(%damage, "the log is corrupt");
-    match Box::pin(repair(config, dir, port, (&damage, &places))).await {
+    match Box::pin(repair(config, dir, port, &damage, &places)).await {
         Ok(repaired) => {
             tracing::warn!(
                 damage = repaired.damage.join("; "),
@@ -64,7 +64,8 @@ async fn repair(
     config: &Config,
     dir: &DataDir,
     port: &mut Port,
-    (damage, places): (&Wal, &DirectoryPlaces),
+    damage: &Wal,
+    places: &DirectoryPlaces,
 ) -> Result<Repaired, Fault> {
     let say = |what: &dyn Display| {
         let text = format!("the log is corrupt: {what}; cause: {damage}");

@@ -29,7 +29,8 @@ const TAKEN_AGAIN: Duration = Duration::from_millis(300);
 pub(crate) async fn refuse_stale_copy(
     raft: &RaftNode,
     calls: &PeerCalls,
-    (path, end): (&Path, Option<LogIndex>),
+    path: &Path,
+    end: Option<LogIndex>,
 ) -> Result<(), Error> {
     let own = raft.status().node;
     let membership = raft.membership();

@@ -90,7 +90,7 @@ impl Backpressure {
     }
 
     /// Records what the maintenance loop measured.
-    pub(crate) fn measured(&self, (log_bytes, closed_bytes): (u64, u64), disk_free: u64) {
+    pub(crate) fn measured(&self, log_bytes: u64, closed_bytes: u64, disk_free: u64) {
         self.log_bytes.store(log_bytes, Ordering::Relaxed);
         self.closed_bytes.store(closed_bytes, Ordering::Relaxed);
         let behind_for =

@@ -76,12 +76,12 @@ impl Periodic for CompactJob {
         let mut outcome = Ok(());
         for (name, dataset) in names {
             let table = self.tables.entry(dataset).or_default();
-            match table.choose(scheduler, dataset, (at, now_ns)) {
+            match table.choose(scheduler, dataset, at, now_ns) {
                 Ok(None) => {}
                 Ok(Some(group)) => {
                     table.last_inputs = group.iter().map(|file| file.file).collect();
                     table.last = scheduler
-                        .plan_compaction((&name, dataset), &group, at)
+                        .plan_compaction(&name, dataset, &group, at)
                         .await?
                         .map(|it| (it, now_ns));
                     break;
@@ -99,7 +99,8 @@ impl Table {
         &mut self,
         scheduler: &Scheduler,
         dataset: DatasetKey,
-        (at, now_ns): (LogIndex, u64),
+        at: LogIndex,
+        now_ns: u64,
     ) -> Result<Option<Vec<Candidate>>, Error> {
         let view = scheduler.cx.view();
         if catalog::clone_of(view, dataset)?.is_some_and(|clone| clone.is_materializing) {
@@ -230,7 +231,8 @@ impl Scheduler {
 
     async fn plan_compaction(
         &self,
-        (name, dataset): (&str, DatasetKey),
+        name: &str,
+        dataset: DatasetKey,
         group: &[Candidate],
         cutoff: LogIndex,
     ) -> Result<Option<FileId>, Error> {

@@ -84,7 +84,7 @@ impl LogTruncator {
             backpressure.not_measured();
             Error::DirectoryUnusable { path: self.cx.config.data_dir.clone(), source }
         })?;
-        backpressure.measured((usage.log_bytes, usage.closed_bytes), usage.free_bytes);
+        backpressure.measured(usage.log_bytes, usage.closed_bytes, usage.free_bytes);
         Ok(usage.closed_bytes)
     }
 

@@ -91,7 +91,7 @@ impl Node {
         profile: Profile,
         options: ProfileOptions,
     ) -> Result<Written, Error> {
-        self.searcher().put_profile(caller, name, (profile, options)).await
+        self.searcher().put_profile(caller, name, profile, options).await
     }
 
     /// Searches with the model and the options of a profile, which need not be active. An empty

@@ -86,8 +86,10 @@ impl Node {
         let is_fresh = log.is_empty()? && store.raft().applied.is_none();
         let request_log = RequestLog::open(dir.bucket_errors(), config.machine.clock());
         let lifecycle = Lifecycle::default();
-        let watchers = (request_log.journal().clone(), lifecycle.clone());
-        let buckets = BucketRegistry::open(&config, &dir, &store, watchers, is_fresh).await?;
+        let journal = request_log.journal().clone();
+        let buckets =
+            BucketRegistry::open(&config, &dir, &store, journal, lifecycle.clone(), is_fresh)
+                .await?;
         let (effects, effects_receiver) = mpsc::channel(EFFECTS_MAX);
         let start = Start {
             config: raft_config(&config, &dir, port.as_ref(), quarantine.is_some()),
@@ -107,8 +109,7 @@ impl Node {
         let clock = Arc::new(SteadyClock::over(config.machine.clock()));
         let (ids, wal) = (Mutex::new(config.machine.prng()), Mutex::new(Some(log.service)));
         let cx = Arc::new(Context { config, raft, peers, store, clock, lifecycle, ids, wal, dir });
-        let parts =
-            Parts::new(&cx, (buckets, request_log), log.handle.reader().clone(), quarantine)?;
+        let parts = Parts::new(&cx, buckets, request_log, log.handle.reader().clone(), quarantine)?;
         let node = Self {
             proposer: parts.replica.proposer.keeping_open(),
             parts: Arc::new(parts),
@@ -211,7 +212,8 @@ impl Node {
 impl Parts {
     fn new(
         cx: &Arc<Context>,
-        (buckets, request_log): (BucketRegistry, RequestLog),
+        buckets: BucketRegistry,
+        request_log: RequestLog,
         log_reader: Reader,
         quarantine: Option<String>,
     ) -> Result<Self, Error> {
@@ -324,7 +326,7 @@ impl Start {
         let raft = raft.map_err(|error| not_started(&dir, error))?;
         // After a snapshot was installed the log may hold nothing of what is behind it yet.
         let end = end.max(raft.status().snapshot);
-        if let Err(error) = refuse_stale_copy(&raft, &calls, (&wal, end)).await {
+        if let Err(error) = refuse_stale_copy(&raft, &calls, &wal, end).await {
             drop(raft.shutdown().await);
             return Err(error);
         }

@@ -107,7 +107,7 @@ impl Node {
         user: &str,
         is_right: bool,
     ) -> Result<(), Error> {
-        self.parts.authenticator.settle(client, (user, None), is_right)
+        self.parts.authenticator.settle(client, user, None, is_right)
     }
 
     /// Gives full access, on this node alone, to a user that is not in the log. Only the first call

@@ -106,8 +106,10 @@ impl SimulatedReplica {
         let dir = DataDir::simulated(config.data_dir.clone(), identity);
         let (store, clock, lifecycle) =
             (Arc::new(store), config.machine.clock(), Lifecycle::default());
-        let watchers = (Journal::new(Arc::clone(&clock), Vec::new()), lifecycle.clone());
-        let buckets = BucketRegistry::open(&config, &dir, &store, watchers, is_fresh).await?;
+        let journal = Journal::new(Arc::clone(&clock), Vec::new());
+        let buckets =
+            BucketRegistry::open(&config, &dir, &store, journal, lifecycle.clone(), is_fresh)
+                .await?;
         let disk =
             Arc::new(Disk { log_limit: config.log_bytes_max, fullness: Mutex::new(Fullness::Low) });
         let (ids, wal) = (Mutex::new(config.machine.prng()), Mutex::default());

@@ -107,7 +107,7 @@ impl Searcher {
         texts: &[String],
     ) -> Result<Vec<Vec<f32>>, Error> {
         let (_, scope) = self.writable(table, model).await?;
-        self.embed_all((&scope, scope.options.document_prefix.as_deref()), texts, None).await
+        self.embed_all(&scope, scope.options.document_prefix.as_deref(), texts, None).await
     }
 
     pub(crate) async fn append_embedded(
@@ -146,7 +146,8 @@ impl Searcher {
         for batch in batches {
             let vectors = self
                 .embed_all(
-                    (&scope, scope.options.document_prefix.as_deref()),
+                    &scope,
+                    scope.options.document_prefix.as_deref(),
                     &embed.texts(&batch)?,
                     Some(&column),
                 )
@@ -162,7 +163,8 @@ impl Searcher {
     /// Embeds texts in several requests, and stops at the first vector that does not fit `column`.
     pub(super) async fn embed_all(
         &self,
-        (scope, prefix): (&Scope, Option<&str>),
+        scope: &Scope,
+        prefix: Option<&str>,
         texts: &[String],
         column: Option<&VectorColumn>,
     ) -> Result<Vec<Vec<f32>>, Error> {
@@ -189,7 +191,7 @@ impl Searcher {
     /// Finds a table that the client may write and the active profile allows.
     async fn writable(&self, table: &str, model: Option<&str>) -> Result<(Schema, Scope), Error> {
         let target = self.executor.proposer.target(table).await?;
-        Ok((target.schema, self.scope((table, None), bucket_of(&target.record.bucket), model)?))
+        Ok((target.schema, self.scope(table, None, bucket_of(&target.record.bucket), model)?))
     }
 }
 

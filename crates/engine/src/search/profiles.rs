@@ -60,12 +60,13 @@ impl Searcher {
     /// that the name means in a read of an index.
     pub(super) fn scope(
         &self,
-        table: (&str, Option<LogIndex>),
+        table: &str,
+        as_of: Option<LogIndex>,
         bucket: &str,
         model: Option<&str>,
     ) -> Result<Scope, Error> {
         match self.active()? {
-            Some(active) => self.scope_of(active, table, bucket, model),
+            Some(active) => self.scope_of(active, table, as_of, bucket, model),
             None => Ok(Scope { model: model.map(str::to_owned), ..Scope::default() }),
         }
     }
@@ -74,7 +75,8 @@ impl Searcher {
     pub(super) fn scope_of(
         &self,
         profile: ProfileInfo,
-        (table, as_of): (&str, Option<LogIndex>),
+        table: &str,
+        as_of: Option<LogIndex>,
         bucket: &str,
         model: Option<&str>,
     ) -> Result<Scope, Error> {
@@ -142,7 +144,8 @@ impl Searcher {
         &self,
         caller: &Caller,
         name: &str,
-        (profile, options): (Profile, ProfileOptions),
+        profile: Profile,
+        options: ProfileOptions,
     ) -> Result<Written, Error> {
         self.executor.proposer.who.check_role(Role::Admin)?;
         profile.check(name).map_err(|reason| refused(name, reason))?;

@@ -18,8 +18,9 @@ impl Searcher {
         search: &Search,
         options: SqlOptions,
     ) -> Result<QueryStream, Error> {
-        let found = self.resolve(&search.table, search.model.as_deref(), &options).await?;
-        self.search_in(found, search, options).await
+        let (target, scope) =
+            self.resolve(&search.table, search.model.as_deref(), &options).await?;
+        self.search_in(target, scope, search, options).await
     }
 
     /// Searches with the model and the options of a profile. The active one must allow it too.
@@ -44,19 +45,16 @@ impl Searcher {
         }
         let (target, active) =
             self.resolve(&search.table, Some(&own.profile.embedding_model), &options).await?;
-        let table = (search.table.as_str(), options.as_of);
-        let scope = self.scope_of(own, table, &target.bucket, search.model.as_deref())?;
-        self.search_in(
-            (target, Scope { keeps_loaded: active.keeps_loaded, ..scope }),
-            &search,
-            options,
-        )
-        .await
+        let (table, model) = (search.table.as_str(), search.model.as_deref());
+        let scope = self.scope_of(own, table, options.as_of, &target.bucket, model)?;
+        let scope = Scope { keeps_loaded: active.keeps_loaded, ..scope };
+        self.search_in(target, scope, &search, options).await
     }
 
     async fn search_in(
         &self,
-        (target, scope): (SearchTarget, Scope),
+        target: SearchTarget,
+        scope: Scope,
         search: &Search,
         mut options: SqlOptions,
     ) -> Result<QueryStream, Error> {
@@ -67,7 +65,8 @@ impl Searcher {
             (None, column) => plan.sql(
                 &self
                     .embed_all(
-                        (&scope, scope.options.query_prefix.as_deref()),
+                        &scope,
+                        scope.options.query_prefix.as_deref(),
                         search.text.as_slice(),
                         column,
                     )
@@ -119,7 +118,7 @@ impl Searcher {
                 }
                 found => found?,
             };
-            let scope = self.scope((table, options.as_of), &target.bucket, model)?;
+            let scope = self.scope(table, options.as_of, &target.bucket, model)?;
             return Ok((target, scope));
         }
     }

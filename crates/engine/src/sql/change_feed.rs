@@ -151,7 +151,7 @@ impl SqlExecutor {
             let mut applied = self.cx.raft.applied();
             let at = applied.borrow_and_update().index;
             // Take the page, so that an error or a cancelled call restarts at the cursor.
-            if let Some(mut page) = self.page((&feed.table, cursor), feed.page.take(), at).await? {
+            if let Some(mut page) = self.page(&feed.table, cursor, feed.page.take(), at).await? {
                 match page.read_ahead().await {
                     // The consumer was too slow for one query.
                     Err(Error::Query(alluvium_query::Error::Deadline { .. }))
@@ -188,7 +188,8 @@ impl SqlExecutor {
     /// has not changed, it moves the cursor to `at`.
     async fn page(
         &self,
-        (table, cursor): (&str, &mut FeedCursor),
+        table: &str,
+        cursor: &mut FeedCursor,
         open: Option<Page>,
         at: LogIndex,
     ) -> Result<Option<Page>, Error> {
@@ -212,7 +213,7 @@ impl SqlExecutor {
             return Ok(None);
         }
         // If an expiry makes this fail, the query names the floor.
-        let end = catalog::page_end(self.cx.view(), dataset, (cursor.index, at)).unwrap_or(at);
+        let end = catalog::page_end(self.cx.view(), dataset, cursor.index, at).unwrap_or(at);
         let query = Scan::of_feed(table, start, end).all();
         let options = SqlOptions { local: true, ..SqlOptions::default() };
         let rewritten_at = catalog::rewritten_at(self.cx.view(), dataset)?;

@@ -38,9 +38,11 @@ impl SqlExecutor {
 
     pub(super) async fn execute_catalog(
         &self,
-        (caller, reads): (&Caller, &mut ReadSet),
+        caller: &Caller,
+        reads: &mut ReadSet,
         statement: CatalogStatement,
-        (at, schemas): (LogIndex, &BTreeSet<String>),
+        at: LogIndex,
+        schemas: &BTreeSet<String>,
     ) -> Result<Executed, Error> {
         self.proposer.who.check_role(Role::Writer)?;
         let (tables, nothing) = (&self.tables, Written { index: at, count: 0 });
@@ -159,7 +161,7 @@ impl SqlExecutor {
         let Some(at) = new.at else {
             return self.tables.change_catalog(caller, condition, change).await;
         };
-        let guard = self.guard_against_erasure((*source, source_name), at)?;
+        let guard = self.guard_against_erasure(*source, source_name, at)?;
         self.require_history(*source, at).await?;
         let (query, unsealed) =
             (Scan::as_of(*source, at).all(), Arc::new(Pending::without_files()));

@@ -66,7 +66,8 @@ impl SqlExecutor {
 
     pub(super) async fn execute_change(
         &self,
-        (caller, reads): (&Caller, &mut ReadSet),
+        caller: &Caller,
+        reads: &mut ReadSet,
         Analyzed { at, change, schemas }: Analyzed,
     ) -> Result<Executed, Error> {
         match change {
@@ -77,7 +78,7 @@ impl SqlExecutor {
             Change::Index(statement) => self.execute_index(caller, statement, at).await,
             Change::History(statement) => self.execute_history(caller, statement, at).await,
             Change::Catalog(statement) => {
-                Box::pin(self.execute_catalog((caller, reads), statement, (at, &schemas))).await
+                Box::pin(self.execute_catalog(caller, reads, statement, at, &schemas)).await
             }
             Change::Access(statement) => self.execute_access(caller, statement, at).await,
             Change::RotateKey { name } => {

@@ -57,7 +57,7 @@ impl SqlExecutor {
         if let Some((index, lineage)) = self.tables.first_load(caller, name).await? {
             return Ok(Written { index, count: lineage.map_or(0, |it| it.rows) });
         }
-        let guard = self.guard_against_erasure((schema.0, name), *at)?;
+        let guard = self.guard_against_erasure(schema.0, name, *at)?;
         let source = format!("{name}{RESTORED_TO}{at}");
         let mut loader =
             self.tables.loader(caller.clone(), name, LoadMode::Replace, &source).of_varying_rows();
@@ -83,7 +83,8 @@ impl SqlExecutor {
     /// same for an erasure that begins while they are read.
     pub(super) fn guard_against_erasure(
         &self,
-        (dataset, name): (DatasetKey, &str),
+        dataset: DatasetKey,
+        name: &str,
         at: LogIndex,
     ) -> Result<Option<Step>, Error> {
         let since = self.cx.applied();

@@ -39,7 +39,8 @@ impl Intake {
     pub(crate) fn new(
         target: &Target,
         columns: &[String],
-        (view, pending): (&dyn View, &Pending),
+        view: &dyn View,
+        pending: &Pending,
     ) -> Result<Self, Error> {
         let view = Previewed::new(view, pending.catalog.as_ref());
         Ok(Self {
@@ -143,7 +144,7 @@ impl SqlExecutor {
                 return transaction.intake(insert).await;
             }
             let target = self.proposer.current_target(&new.name, None, at)?;
-            Intake::new(&target, &new.columns, (self.cx.view(), &pending))
+            Intake::new(&target, &new.columns, self.cx.view(), &pending)
         })
     }
 

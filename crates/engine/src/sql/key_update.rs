@@ -18,7 +18,8 @@ impl SqlExecutor {
     /// also reports what is wrong with it.
     pub(super) async fn update_by_key(
         &self,
-        (caller, reads): (&Caller, &ReadSet),
+        caller: &Caller,
+        reads: &ReadSet,
         update: &KeyUpdate,
     ) -> Result<Option<Written>, Error> {
         if caller.session.is_some() || caller.expected_index.is_some() {
@@ -28,7 +29,7 @@ impl SqlExecutor {
             return Ok(None);
         };
         let _turn = self.tables.key_locks.lock(target.record.dataset, &key).await;
-        match self.try_update_by_key((caller, reads), update).await {
+        match self.try_update_by_key(caller, reads, update).await {
             Err(error) if error.kind() == ErrorKind::InvalidArgument => Ok(None),
             done => done,
         }
@@ -50,7 +51,8 @@ impl SqlExecutor {
 
     async fn try_update_by_key(
         &self,
-        (caller, reads): (&Caller, &ReadSet),
+        caller: &Caller,
+        reads: &ReadSet,
         update: &KeyUpdate,
     ) -> Result<Option<Written>, Error> {
         let at = self.proposer.linearizable().await?;

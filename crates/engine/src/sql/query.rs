@@ -155,7 +155,7 @@ impl SqlExecutor {
         let (limit, needs_guard) = (batches.timeout, !batches.is_complete);
         let lease = needs_guard.then_some(lease);
         let (stream, guard) =
-            QueryStream::new(batches, lease, (limit, cancel, self.cx.lifecycle.clone()), explain);
+            QueryStream::new(batches, lease, limit, cancel, self.cx.lifecycle.clone(), explain);
         if needs_guard {
             self.tables.tasks.task("query-guard", guard.watch().boxed());
         }

@@ -54,7 +54,9 @@ impl QueryStream {
     pub(super) fn new(
         batches: alluvium_query::QueryStream,
         lease: Option<Lease>,
-        (limit, cancel, lifecycle): (Duration, CancelToken, Lifecycle),
+        limit: Duration,
+        cancel: CancelToken,
+        lifecycle: Lifecycle,
         explain: ErrorMapper,
     ) -> (Self, Guard) {
         let (schema, index) = (Arc::clone(&batches.schema), batches.index);

@@ -69,7 +69,7 @@ impl SqlExecutor {
                 }
                 // One who may do more already is left alone.
                 let after = |held: Option<Role>| Ok(held.max(Some(role)));
-                return self.change_role(caller, "GRANT", (&user, on.as_deref()), after).await;
+                return self.change_role(caller, "GRANT", &user, on.as_deref(), after).await;
             }
             AccessStatement::Revoke { user, on, role, keeps } => {
                 let after = |held: Option<Role>| match held {
@@ -79,7 +79,7 @@ impl SqlExecutor {
                     Some(held) if role.is_none_or(|role| role == held) => Ok(keeps),
                     Some(_) | None => Ok(held),
                 };
-                return self.change_role(caller, "REVOKE", (&user, on.as_deref()), after).await;
+                return self.change_role(caller, "REVOKE", &user, on.as_deref(), after).await;
             }
         };
         Ok(Executed::of(words, &self.users.change_access(caller, request).await?))
@@ -90,7 +90,8 @@ impl SqlExecutor {
         &self,
         caller: &Caller,
         statement: &'static str,
-        (user, on): (&str, Option<&str>),
+        user: &str,
+        on: Option<&str>,
         after: impl Fn(Option<Role>) -> Result<Option<Role>, Error>,
     ) -> Result<Executed, Error> {
         // A retry gets its first result, whatever the privileges of the user are by now.

@@ -61,7 +61,8 @@ impl BucketRegistry {
         config: &Config,
         dir: &DataDir,
         store: &Arc<RocksStore>,
-        (journal, lifecycle): (Journal, Lifecycle),
+        journal: Journal,
+        lifecycle: Lifecycle,
         fresh: bool,
     ) -> Result<Self, Error> {
         let root = dir.local_bucket();

@@ -138,7 +138,7 @@ impl Appender {
             return Ok(stream::iter([Ok(batch)]).boxed());
         }
         let seen = self.varying.clone().map_or_else(|| seen_by(table, &self.tables), |it| *it);
-        let (completed, may_vary) = self.tables.with_defaults((&table.target, &seen), batch)?;
+        let (completed, may_vary) = self.tables.with_defaults(&table.target, &seen, batch)?;
         if may_vary {
             self.vary();
             self.varying = Some(Box::new(seen));

@@ -116,7 +116,7 @@ impl Completion {
                 let nth = rows.schema_ref().index_of(&name).expect("a mask has its column");
                 let field = table.field_with_name(&name).expect("a default has its column");
                 let own = assigned(&own, field, &self.mode)?;
-                columns[nth] = merged((&self.schema, &name), [&columns[nth], &own], &mask)?;
+                columns[nth] = merged(&self.schema, &name, [&columns[nth], &own], &mask)?;
                 fields[nth] = loose(field, &columns[nth]);
             }
         }
@@ -138,7 +138,8 @@ impl Completion {
 
 /// Returns the given values of a column, with the next default in each row of a mask.
 fn merged(
-    (table, column): (&Schema, &str),
+    table: &Schema,
+    column: &str,
     [given, defaults]: [&ArrayRef; 2],
     mask: &BooleanBuffer,
 ) -> Result<ArrayRef, alluvium_rows::Error> {
@@ -195,7 +196,8 @@ impl Tables {
     /// [`omitted`]. Also returns whether a retry may get other values.
     pub(crate) fn with_defaults(
         &self,
-        (target, seen): (&Target, &Pending),
+        target: &Target,
+        seen: &Pending,
         rows: RecordBatch,
     ) -> Result<(BoxStream<'static, Result<RecordBatch, Error>>, bool), Error> {
         let (rows, masks) = omitted::split(rows);

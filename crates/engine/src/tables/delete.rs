@@ -38,7 +38,7 @@ impl Tables {
                 let state = (self, caller, name, Statement::from(&predicate));
                 return self
                     .retry(caller, state, |(tables, caller, name, predicate), reads| {
-                        Box::pin(tables.tombstone_predicate((caller, reads), name, predicate))
+                        Box::pin(tables.tombstone_predicate(caller, reads, name, predicate))
                     })
                     .await;
             }
@@ -47,7 +47,7 @@ impl Tables {
         };
         let mut table = TableWrite::repeatable(self, caller, target);
         table.hide(keys.into_iter().collect(), None);
-        self.tombstone_keys((caller, &mut ReadSet::default()), table).await
+        self.tombstone_keys(caller, &mut ReadSet::default(), table).await
     }
 
     pub(crate) async fn preview_tombstone(
@@ -85,7 +85,8 @@ impl Tables {
     /// count is that of keys.
     async fn tombstone_predicate(
         &self,
-        (caller, reads): (&Caller, &mut ReadSet),
+        caller: &Caller,
+        reads: &mut ReadSet,
         name: &str,
         predicate: &Statement,
     ) -> Result<Written, Error> {
@@ -107,12 +108,13 @@ impl Tables {
         }
         let mut table = TableWrite::new(self, caller, target);
         table.hide(resolved.keys.into_iter().collect(), Some(predicate.text().to_owned()));
-        self.tombstone_keys((caller, reads), table).await
+        self.tombstone_keys(caller, reads, table).await
     }
 
     async fn tombstone_keys(
         &self,
-        (caller, reads): (&Caller, &mut ReadSet),
+        caller: &Caller,
+        reads: &mut ReadSet,
         table: TableWrite,
     ) -> Result<Written, Error> {
         let count = table.changes().hidden.len() as u64;

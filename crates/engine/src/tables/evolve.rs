@@ -34,7 +34,7 @@ impl Tables {
         }
         let state = (self, caller, command);
         let evolved = self.retry(caller, state, |(tables, caller, command), reads| {
-            Box::pin(tables.evolve_checked((caller, reads), command))
+            Box::pin(tables.evolve_checked(caller, reads, command))
         });
         Ok(Written { index: evolved.await?, count })
     }
@@ -42,7 +42,8 @@ impl Tables {
     /// Proposes the changes if the rows then satisfy the table's `CHECK` constraints.
     async fn evolve_checked(
         &self,
-        (caller, reads): (&Caller, &mut ReadSet),
+        caller: &Caller,
+        reads: &mut ReadSet,
         command: &Evolve,
     ) -> Result<LogIndex, Error> {
         let (dataset, proposal) = (command.dataset, Command::Evolve(command.clone()));
@@ -69,7 +70,7 @@ impl Tables {
         checks.retain(is_check);
         let mut pending = Pending::default();
         pending.catalog = Arc::new(preview);
-        Box::pin(self.verify(&target, checks, (at, &Arc::new(pending)))).await?;
+        Box::pin(self.verify(&target, checks, at, &Arc::new(pending))).await?;
         let mut conditional = caller.clone();
         conditional.expected_index = reads.tables.get(&dataset).copied();
         Ok(self.proposer.propose(&conditional, proposal, &[]).await?.index)

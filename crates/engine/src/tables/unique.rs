@@ -54,7 +54,8 @@ impl Tables {
         &self,
         target: &Target,
         keys: &KeyList,
-        (at, pending): (LogIndex, &Pending),
+        at: LogIndex,
+        pending: &Pending,
     ) -> Result<(), Error> {
         let (part, request) = (
             keys.part(),

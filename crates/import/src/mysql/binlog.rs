@@ -11,7 +11,7 @@ use mysql_async::binlog::value::BinlogValue;
 use mysql_async::binlog::{EventFlags, StatusVarKey};
 use mysql_async::{BinlogStream, Value};
 
-use super::statements::{Control, Effect, Statement};
+use super::statements::{Control, Effect, Statement, TableName};
 use super::witness::{is_unreadable, transaction_of};
 use super::{Encoding, json, values};
 use crate::changes::Cell;
@@ -169,7 +169,7 @@ impl Binlog {
 
     fn affect(&mut self, table: usize, statement: &Statement<'_>) {
         let Encoding { database, name, .. } = &self.tables[table].encoding;
-        let effect = statement.effect((database, name));
+        let effect = statement.effect(TableName { database, name });
         self.is_redefined |= matches!(effect, Effect::Redefines | Effect::Alters);
         let verdict = match effect {
             Effect::Nothing | Effect::Redefines => return,
@@ -235,7 +235,7 @@ impl Binlog {
                             cells(&table.encoding, Some(row).filter(is_whole)?).map(Some)
                         })
                     });
-                    self.open.add((at, &table.key_positions), before?.as_deref(), after?);
+                    self.open.add(at, &table.key_positions, before?.as_deref(), after?);
                 }
                 Some(())
             };

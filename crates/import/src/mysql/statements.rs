@@ -91,6 +91,13 @@ pub(super) struct Statement<'a> {
     is_foreign: bool,
 }
 
+/// The qualified name of a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct TableName<'a> {
+    pub(super) database: &'a str,
+    pub(super) name: &'a str,
+}
+
 impl<'a> Statement<'a> {
     pub(super) fn new(text: &[u8], current: &'a str, is_utf8: bool) -> Self {
         let tokens = tokenize(&String::from_utf8_lossy(&text[..text.len().min(TEXT_BYTES_MAX)]));
@@ -114,9 +121,10 @@ impl<'a> Statement<'a> {
     }
 
     /// `table` is a database and a name.
-    pub(super) fn effect(&self, table: (&str, &str)) -> Effect {
+    pub(super) fn effect(&self, table: TableName<'_>) -> Effect {
         let tokens = self.tokens.as_slice();
-        let may_be_misread = self.is_foreign && !(table.0.is_ascii() && table.1.is_ascii());
+        let may_be_misread =
+            self.is_foreign && !(table.database.is_ascii() && table.name.is_ascii());
         if starts_with_any(tokens, &HARMLESS) {
             Effect::Nothing
         } else if starts_with_any(tokens, &["create", "alter", "drop", "rename", "truncate"]) {
@@ -126,13 +134,15 @@ impl<'a> Statement<'a> {
             match verbs.iter().find_map(|verb| self.name_at(after(tokens, verb)?)) {
                 Some((name, _)) if is_like(name, table) => Effect::Invalidates,
                 // The heartbeat of a managed server. These tables cannot have triggers.
-                Some((("mysql", _), _)) if !self.mentions(table) => Effect::Nothing,
+                Some((TableName { database: "mysql", .. }, _)) if !self.mentions(table) => {
+                    Effect::Nothing
+                }
                 Some(_) | None => Effect::MayWrite,
             }
         }
     }
 
-    fn effect_of_ddl(&self, table: (&str, &str)) -> Effect {
+    fn effect_of_ddl(&self, table: TableName<'_>) -> Effect {
         let tokens = self.tokens.as_slice();
         let when = |condition, effect| if condition { effect } else { Effect::Nothing };
         if let Some(rest) = after(tokens, "truncate table").or(after(tokens, "truncate")) {
@@ -154,7 +164,10 @@ impl<'a> Statement<'a> {
         let own = target.filter(|(name, _)| is_like(*name, table));
         match object {
             "database" | "schema" => when(
-                removes && target.is_none_or(|((_, name), _)| is_like((name, table.1), table)),
+                removes
+                    && target.is_none_or(|(it, _)| {
+                        is_like(TableName { database: it.name, ..table }, table)
+                    }),
                 Effect::Invalidates,
             ),
             "index" => when(self.mentions(table), Effect::Redefines),
@@ -171,7 +184,7 @@ impl<'a> Statement<'a> {
     }
 
     /// `clauses` is `None` if the statement is on another table.
-    fn effect_of_alter(&self, clauses: Option<&[Token]>, table: (&str, &str)) -> Effect {
+    fn effect_of_alter(&self, clauses: Option<&[Token]>, table: TableName<'_>) -> Effect {
         let Some(clauses) = clauses else {
             let moves_rows = ["rename", "partition"].iter().any(|it| has_phrase(&self.tokens, it));
             return if moves_rows && self.mentions(table) {
@@ -195,19 +208,19 @@ impl<'a> Statement<'a> {
     }
 
     /// Returns the table whose name is at the start, and what follows it.
-    fn name_at<'t>(&'t self, tokens: &'t [Token]) -> Option<((&'t str, &'t str), &'t [Token])> {
+    fn name_at<'t>(&'t self, tokens: &'t [Token]) -> Option<(TableName<'t>, &'t [Token])> {
         match tokens {
             [database, Token::Symbol('.'), name, rest @ ..] => {
-                Some(((database.name()?, name.name()?), rest))
+                Some((TableName { database: database.name()?, name: name.name()? }, rest))
             }
             [Token::Symbol('.'), name, rest @ ..] | [name, rest @ ..] => {
-                Some(((self.current, name.name()?), rest))
+                Some((TableName { database: self.current, name: name.name()? }, rest))
             }
             [] => None,
         }
     }
 
-    fn mentions(&self, table: (&str, &str)) -> bool {
+    fn mentions(&self, table: TableName<'_>) -> bool {
         let mut rest = self.tokens.as_slice();
         while let Some((_, next)) = rest.split_first() {
             rest = match self.name_at(rest) {
@@ -225,8 +238,9 @@ fn starts_with_any(tokens: &[Token], phrases: &[&str]) -> bool {
 }
 
 /// Whether case matters depends on the server.
-fn is_like(one: (&str, &str), other: (&str, &str)) -> bool {
-    one.1.to_lowercase() == other.1.to_lowercase() && one.0.to_lowercase() == other.0.to_lowercase()
+fn is_like(one: TableName<'_>, other: TableName<'_>) -> bool {
+    one.name.to_lowercase() == other.name.to_lowercase()
+        && one.database.to_lowercase() == other.database.to_lowercase()
 }
 
 #[cfg(test)]
@@ -267,7 +281,11 @@ mod tests {
             ("CREATE INDEX i ON orders (n)", "shop", Effect::Redefines),
         ] {
             let statement = Statement::new(text.as_bytes(), current, true);
-            assert_eq!(statement.effect(("shop", "orders")), expected, "{text}");
+            assert_eq!(
+                statement.effect(TableName { database: "shop", name: "orders" }),
+                expected,
+                "{text}"
+            );
         }
         assert_eq!(Statement::new(b"ROLLBACK TO `a`", "", true).control(), Some(Control::Unclear));
     }
@@ -275,7 +293,10 @@ mod tests {
     #[test]
     fn a_name_in_another_encoding_may_be_any_name_beyond_ascii() {
         let statement = Statement::new(b"TRUNCATE caf\xe9", "shop", false);
-        assert_eq!(statement.effect(("shop", "café")), Effect::Alters);
-        assert_eq!(statement.effect(("shop", "orders")), Effect::Nothing);
+        assert_eq!(statement.effect(TableName { database: "shop", name: "café" }), Effect::Alters);
+        assert_eq!(
+            statement.effect(TableName { database: "shop", name: "orders" }),
+            Effect::Nothing
+        );
     }
 }

@@ -140,7 +140,7 @@ async fn inspect(
         Some(known) => known.clone(),
         None => {
             let table = Table::read(connection, database, name).await?;
-            followed(connection, table, (server, &created)).await?
+            followed(connection, table, server, &created).await?
         }
     };
     Ok(Followed { unconfirmed: filters.is_none().then_some((own, updated)), ..found })
@@ -150,7 +150,8 @@ async fn inspect(
 pub(super) async fn followed(
     connection: &mut Conn,
     table: Table,
-    (server, created): (&str, &str),
+    server: &str,
+    created: &str,
 ) -> Result<Followed, Error> {
     let Table { database, name, mut description, kinds, logged, .. } = table;
     description.check_keyed()?;

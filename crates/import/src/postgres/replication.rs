@@ -238,7 +238,7 @@ impl Replication {
                 Some(_) if !table.is_readable => commit.table(at).verdict = REDEFINED,
                 Some((kind, data)) => {
                     let [before, after] = images(kind, data, table.encoding.types.len())?;
-                    commit.add((at, &table.key_positions), before.as_deref(), after);
+                    commit.add(at, &table.key_positions, before.as_deref(), after);
                 }
             }
         }
@@ -317,10 +317,10 @@ impl ChangeStream for Replication {
         self.acknowledged = self.acknowledged.max(flushed);
         Box::pin(self.connection.send(move |out| {
             if is_new {
-                put_status(out, (0, flushed), false)?;
+                put_status(out, 0, flushed, false)?;
             }
             // A server that shuts down waits until all that it has sent is received.
-            put_status(out, (received, 0), true)
+            put_status(out, received, 0, true)
         }))
     }
 }
@@ -328,7 +328,8 @@ impl ChangeStream for Replication {
 /// Writes a standby status update, in which zero stands for no position.
 fn put_status(
     out: &mut BytesMut,
-    (received, flushed): (u64, u64),
+    received: u64,
+    flushed: u64,
     wants_keepalive: bool,
 ) -> std::io::Result<()> {
     let mut status = vec![b'r'];

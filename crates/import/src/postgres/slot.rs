@@ -35,7 +35,8 @@ pub(crate) async fn check_privileges(source: &Source) -> Result<(), Error> {
 pub(crate) async fn publish(
     source: &Source,
     names: &[String],
-    (owner, serial): (&str, u32),
+    owner: &str,
+    serial: u32,
     joined: Option<&Position>,
 ) -> Result<Position, Error> {
     let mut connection = Connection::open(source, Mode::Replication).await?;

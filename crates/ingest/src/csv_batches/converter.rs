@@ -78,13 +78,13 @@ impl Converter {
             }
             columns[position] = match plain {
                 Some(values) => values,
-                None => match self.parse(block, (position, field), faults) {
+                None => match self.parse(block, position, field, faults) {
                     Some(builder) => builder.finish(line_of(block, 0))?,
                     None => return Ok(None),
                 },
             };
             if self.options.rejects_rows {
-                check_format(block, (position, field), &columns[position], faults);
+                check_format(block, position, field, &columns[position], faults);
             }
         }
         if let Some(sampled) = &self.sampled {
@@ -96,13 +96,14 @@ impl Converter {
     fn parse(
         &self,
         block: &Block,
-        (position, field): (usize, &Field),
+        position: usize,
+        field: &Field,
         faults: &mut Faults,
     ) -> Option<Builder> {
         let mut builder = Builder::new(field);
         for (line, cell) in block.column(position) {
             let Err(fault) =
-                self.spellings.push(&mut builder, (position, field), cell, &self.options)
+                self.spellings.push(&mut builder, position, field, cell, &self.options)
             else {
                 continue;
             };
@@ -124,7 +125,8 @@ impl Converter {
 /// Finds every value of a column that is no UUID or no JSON. A batch reports only its first.
 fn check_format(
     block: &Block,
-    (position, field): (usize, &Field),
+    position: usize,
+    field: &Field,
     values: &ArrayRef,
     faults: &mut Faults,
 ) {

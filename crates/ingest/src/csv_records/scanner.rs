@@ -62,8 +62,7 @@ impl Scanner {
             if bytes.get(end) != Some(&b'"') {
                 self.spans.push(Span::new(start, end, Quoting::None));
             } else if end == start {
-                end =
-                    self.quoted(marks, (start, self.spans.len() - first), &mut line, has_ended)?;
+                end = self.quoted(marks, start, self.spans.len() - first, &mut line, has_ended)?;
             } else {
                 continue;
             }
@@ -95,7 +94,8 @@ impl Scanner {
     fn quoted(
         &mut self,
         marks: &mut Marks<'_>,
-        (start, column): (usize, usize),
+        start: usize,
+        column: usize,
         line: &mut u64,
         has_ended: bool,
     ) -> Result<usize, Stop> {

@@ -125,7 +125,7 @@ impl CsvTypes {
     fn observe_cell(&mut self, position: usize, line: u64, cell: Cell<'_>) {
         let column = &mut self.columns[position];
         if self.dialect.sheet.is_none() || !column.takes_type_of(cell, &self.options) {
-            column.observe((cell.text, cell.is_quoted), line, &self.options, &self.utc);
+            column.observe(cell.text, cell.is_quoted, line, &self.options, &self.utc);
         }
     }
 
@@ -191,7 +191,7 @@ pub(super) fn of_partitions(files: &[DataFile]) -> Vec<FieldRef> {
             columns.len() - 1
         });
         let (column, text) = (&mut columns[position], partition.value.as_deref().unwrap_or(""));
-        column.observe((text, false), 0, &options, &utc);
+        column.observe(text, false, 0, &options, &utc);
         let is_plain = match column.guess {
             Guess::Number(_) => Numeral::parse(text).is_some(),
             Guess::Time(..) => temporal(text, &utc).is_some(),
@@ -236,10 +236,10 @@ impl Column {
     }
 
     #[inline]
-    fn observe(&mut self, field: (&str, bool), line: u64, options: &Options, utc: &Tz) {
-        let is_listed = options.nulls.iter().flatten().any(|null| null == field.0);
-        if is_listed || !self.confirms(field.0) {
-            self.revise(field, line, options, utc);
+    fn observe(&mut self, text: &str, is_quoted: bool, line: u64, options: &Options, utc: &Tz) {
+        let is_listed = options.nulls.iter().flatten().any(|null| null == text);
+        if is_listed || !self.confirms(text) {
+            self.revise(text, is_quoted, line, options, utc);
         }
     }
 
@@ -273,7 +273,7 @@ impl Column {
         }
     }
 
-    fn revise(&mut self, (text, is_quoted): (&str, bool), line: u64, options: &Options, utc: &Tz) {
+    fn revise(&mut self, text: &str, is_quoted: bool, line: u64, options: &Options, utc: &Tz) {
         if matches!(self.guess, Guess::Text) {
             return;
         }

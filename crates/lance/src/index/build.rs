@@ -68,10 +68,10 @@ boxed_impl!(
                         let (mut analyzer, params) =
                             (Analyzer::new(language)?, segment_params(language)?);
                         let normalize = Box::new(move |text: &str| analyzer.normalize(text));
-                        text::build((&dataset, fragment), new, params, normalize).await?
+                        text::build(&dataset, fragment, new, params, normalize).await?
                     }
                     IndexMethod::Gin { language } => {
-                        gin::build((&dataset, fragment), new, language.as_deref()).await?
+                        gin::build(&dataset, fragment, new, language.as_deref()).await?
                     }
                     IndexMethod::Unused { .. } => return Ok(false),
                     IndexMethod::BTree => {

@@ -19,7 +19,8 @@ fn word(lexeme: &str) -> String {
 }
 
 pub(super) async fn build(
-    twin: (&Dataset, u32),
+    dataset: &Dataset,
+    fragment: u32,
     new: &NewSegment,
     language: Option<&str>,
 ) -> Result<IndexMetadata, LanceError> {
@@ -39,7 +40,7 @@ pub(super) async fn build(
         .stem(false)
         .remove_stop_words(false)
         .ascii_folding(false);
-    text::build(twin, new, params, Box::new(words)).await
+    text::build(dataset, fragment, new, params, Box::new(words)).await
 }
 
 impl Located<'_> {

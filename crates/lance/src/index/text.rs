@@ -34,7 +34,8 @@ type Normalizer = Box<dyn FnMut(&str) -> String + Send>;
 /// Writes the segment for a dataset of one fragment. Lance's own builder would index the texts as
 /// they are stored.
 pub(super) async fn build(
-    (dataset, fragment): (&Dataset, u32),
+    dataset: &Dataset,
+    fragment: u32,
     new: &NewSegment,
     params: InvertedIndexParams,
     normalize: Normalizer,

@@ -57,14 +57,14 @@ impl Located<'_> {
         // find some more, and to leave the others out afterwards.
         if self.rows * 2 <= rows.len() * 3 {
             let more = if rows.len() == self.rows { count } else { diluted(count as u64 + 4) };
-            let query = self.query(index, query, more, (ef, probes))?;
+            let query = self.query(index, query, more, ef, probes)?;
             let mut found = search(index, query, Arc::new(NoFilter)).await.map_err(library)?;
             found.retain(|position| rows.contains(*position));
             if count <= found.len() || rows.len() == self.rows {
                 return Ok(found.into_iter().take(count).collect());
             }
         }
-        let query = self.query(index, query, count, (ef, probes))?;
+        let query = self.query(index, query, count, ef, probes)?;
         Ok(search(index, query, self.mask(rows)).await.map_err(library)?.into_iter().collect())
     }
 
@@ -73,7 +73,8 @@ impl Located<'_> {
         index: &dyn VectorIndex,
         vector: &[f32],
         k: usize,
-        (ef, probes): (usize, usize),
+        ef: usize,
+        probes: usize,
     ) -> Result<Query, LanceError> {
         let vector = Float32Array::from(vector.to_vec());
         let key = match index.metric_type() == DistanceType::Cosine {

@@ -23,7 +23,7 @@ fn write(lake: &Lake, deleted: DeletedRows, known: &mut HiddenRows, late: u64) -
     let newest = there(lake).last().copied().unwrap_or(0);
     let applied = || LogIndex(lake.last().0.saturating_sub(late).max(newest));
     let context = lake.context();
-    block_on(write_delta_lake(&context, deleted, known, (there(lake), &applied))).expect("writes")
+    block_on(write_delta_lake(&context, deleted, known, there(lake), &applied)).expect("writes")
 }
 
 fn there(lake: &Lake) -> Vec<u64> {
@@ -177,7 +177,7 @@ fn a_table_that_is_there_is_not_written_again_and_one_of_a_lost_log_goes() {
     let (mut known, applied) = (HiddenRows::default(), || lake.last());
     let context = lake.context();
     let again =
-        write_delta_lake(&context, DeletedRows::Vectors, &mut known, (there(&lake), &applied));
+        write_delta_lake(&context, DeletedRows::Vectors, &mut known, there(&lake), &applied);
     assert_eq!(block_on(again).expect("looks"), first);
     assert_eq!(get(&lake, &checkpoint), marked);
     assert_eq!(there(&lake).len(), 1, "what was never applied is no version");

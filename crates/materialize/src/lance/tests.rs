@@ -53,7 +53,7 @@ fn publish(lake: &Lake, table: &MemoryTable, writer: &mut LanceWriter) {
 
 fn verify(lake: &Lake, table: &MemoryTable, published: Option<LogIndex>) -> LanceReport {
     let (context, applied, mut throttle) = (lake.context(), || lake.last(), |_| async {});
-    block_on(verify_lance(&context, table, (published, &applied), &mut throttle)).expect("checks")
+    block_on(verify_lance(&context, table, published, &applied, &mut throttle)).expect("checks")
 }
 
 /// Returns the rows of a version; `None` if one of its twins is missing.

@@ -38,7 +38,8 @@ pub(super) async fn write(
     context: &FileContext,
     table: &dyn LanceTable,
     record: &FileRecord,
-    (schema_version, schema): (SchemaVersion, &Schema),
+    schema_version: SchemaVersion,
+    schema: &Schema,
 ) -> Result<Twin, Error> {
     let mut writer = table.create_twin(record.file, schema_version, to_arrow(schema)).await?;
     let expected = read_data_file(context, record, schema, Some(&mut writer)).await?;
@@ -105,7 +106,8 @@ pub(super) async fn read_twin(
 /// The twin is missing or corrupt, or the bucket failed.
 pub async fn count_twin_keys(
     table: &dyn LanceTable,
-    (twin, schema): (&Twin, &Schema),
+    twin: &Twin,
+    schema: &Schema,
     matches: &(dyn Fn(&[u8]) -> bool + Sync),
 ) -> Result<(u64, u64), Error> {
     let (encoder, mut rows, mut matching) = (KeyEncoder::new(schema)?, 0, 0);

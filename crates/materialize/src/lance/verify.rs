@@ -39,7 +39,8 @@ pub struct LanceReport {
 pub async fn verify_lance<F: Future<Output = ()> + Send>(
     context: &FileContext,
     table: &dyn LanceTable,
-    (published, applied): (Option<LogIndex>, &(dyn Fn() -> LogIndex + Sync)),
+    published: Option<LogIndex>,
+    applied: &(dyn Fn() -> LogIndex + Sync),
     throttle: &mut (impl FnMut(u64) -> F + Send),
 ) -> Result<LanceReport, Error> {
     let before = table.check_except_twins().await?;

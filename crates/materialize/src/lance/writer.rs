@@ -132,7 +132,7 @@ impl LanceWriter {
             return Ok(LanceProgress::NeedsSeal);
         };
         let schema = catalog::schema(view, key, cut.dataset.schema_version, LogIndex::MAX)?;
-        let twins = self.twins(context, &state, (&cut, &schema), options).await?;
+        let twins = self.twins(context, &state, &cut, &schema, options).await?;
         if twins.len() < cut.files.len() {
             return Ok(LanceProgress::Writing { done: twins.len(), total: cut.files.len() });
         }
@@ -168,7 +168,8 @@ impl LanceWriter {
         &mut self,
         context: &FileContext,
         state: &TableState,
-        (cut, schema): (&Cut, &Schema),
+        cut: &Cut,
+        schema: &Schema,
         options: WriteOptions<'_>,
     ) -> Result<Vec<Twin>, Error> {
         let schema_version = cut.dataset.schema_version;
@@ -194,7 +195,7 @@ impl LanceWriter {
             }
             (self.has_garbage, has_written) = (true, true);
             let table = self.table.as_ref();
-            let twin = twin::write(context, table, record, (schema_version, schema)).await?;
+            let twin = twin::write(context, table, record, schema_version, schema).await?;
             self.uncommitted.insert(record.file, twin);
             twins.push(twin);
         }

@@ -102,7 +102,7 @@ fn was_emptied(
         }
     }
     // A hold seals rows after later ones have been written.
-    let mut later = catalog::files_from(view, key, (first.0 + 1, usize::MAX), applied)?;
+    let mut later = catalog::files_from(view, key, first.0 + 1, usize::MAX, applied)?;
     later.retain(|it| matches!(it.content, FileContent::Seal { first, .. } if first <= last));
     let mut followed = BTreeSet::new();
     for record in catalog::current_files(view, key, last.next())?.into_iter().chain(later) {

@@ -68,7 +68,9 @@ impl Generation {
     fn check_kept(
         &self,
         quiet: WriteSequence,
-        (table, key, at): (Table, &Key, LogIndex),
+        table: Table,
+        key: &Key,
+        at: LogIndex,
         kept: Option<&Vec<u8>>,
     ) {
         let Ok(stored) = self.stored_at(table, key, at) else { return };
@@ -85,7 +87,7 @@ impl View for Generation {
             return self.look_up(table, key, at);
         };
         if let Some(quiet) = quiet {
-            self.check_kept(quiet, (table, key, at), kept.as_ref());
+            self.check_kept(quiet, table, key, at, kept.as_ref());
         }
         Ok(kept)
     }

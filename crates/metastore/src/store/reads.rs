@@ -27,7 +27,7 @@ impl View for RocksStore {
 
     fn file_hint(&self, dataset: DatasetKey, at: LogIndex) -> Result<FileHint, ViewError> {
         let generation = self.view(Table::File)?;
-        generation.file_hints.get(generation.as_ref(), (dataset, at), || {
+        generation.file_hints.get(generation.as_ref(), dataset, at, || {
             // A batch is visible before the applied index says so: wait for its commit to end.
             let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
             LogIndex(index_of(generation.state().raft.applied))
@@ -41,7 +41,7 @@ impl View for RocksStore {
     ) -> Result<Option<Arc<FileList>>, ViewError> {
         let generation = self.view(Table::File)?;
         let applied = LogIndex(index_of(generation.state().raft.applied));
-        generation.file_lists.get(generation.as_ref(), (dataset, at), applied)
+        generation.file_lists.get(generation.as_ref(), dataset, at, applied)
     }
 
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {

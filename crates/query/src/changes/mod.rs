@@ -199,7 +199,7 @@ impl ChangesTable {
     fn read(&self, after: LogIndex) -> Result<(Changes, Option<DatasetAt>), Error> {
         let (view, dataset) = (&self.scope.sources.view, self.dataset.key());
         RetentionGuard { view, dataset, name: &self.name, at: after }.guard(|metadata| {
-            let changes = catalog::changes(metadata, dataset, (after, self.dataset.at))?;
+            let changes = catalog::changes(metadata, dataset, after, self.dataset.at)?;
             let is_reshaped = self.check_readable(&changes)?;
             if is_reshaped || after < catalog::created_at(metadata, dataset)? {
                 return Ok((changes, None));

@@ -32,7 +32,7 @@ impl Calls {
         let (caller, mode) = (caller_from(target.caller), mode_from(target.mode)?);
         let mut loader =
             Box::new(self.node.loader(caller.clone(), &target.name, mode, &target.source));
-        let loaded = match Box::pin(push_all(&mut loader, (&target.name, &frame), requests)).await {
+        let loaded = match Box::pin(push_all(&mut loader, &target.name, &frame, requests)).await {
             Ok(()) => Box::pin(loader.finish()).await.map_err(WriteError::from),
             // The frame may fit a newer schema than this node has applied.
             Err(error) => Err(loader.confirm_schema().await.err().map_or(error, WriteError::from)),
@@ -91,12 +91,13 @@ async fn next_rows(requests: &mut Requests) -> Result<Option<Rows>, Status> {
 
 async fn push_all(
     loader: &mut Loader,
-    target: (&str, &v1::LoadFrame),
+    name: &str,
+    frame: &v1::LoadFrame,
     mut requests: Requests,
 ) -> Result<(), WriteError> {
     let first = next_rows(&mut requests).await?;
     let (columns, mut batches) = first.ok_or_else(|| invalid("a frame must have a schema"))?;
-    let mut converter = Box::pin(prepare(loader, target, &columns)).await?;
+    let mut converter = Box::pin(prepare(loader, name, frame, &columns)).await?;
     loop {
         for batch in &batches {
             for rows in converter.convert(batch) {
@@ -114,7 +115,8 @@ async fn push_all(
 /// Finds or creates the table, and checks its key.
 async fn prepare(
     loader: &mut Loader,
-    (name, frame): (&str, &v1::LoadFrame),
+    name: &str,
+    frame: &v1::LoadFrame,
     columns: &SchemaRef,
 ) -> Result<FrameConverter, WriteError> {
     let table = match loader.describe().await {

@@ -63,7 +63,7 @@ impl Calls {
         self.done(&caller, dropped).await
     }
 
-    pub(crate) async fn blob(&self, (bucket, name): (&str, &str)) -> Result<BlobRead, Status> {
+    pub(crate) async fn blob(&self, bucket: &str, name: &str) -> Result<BlobRead, Status> {
         self.node.blob(bucket, name).await.map_err(|error| self.failed(&error))
     }
 }

@@ -77,7 +77,7 @@ pub(super) async fn list(call: Call) -> HandlerResult {
 
 pub(super) async fn get(call: Call) -> HandlerResult {
     let BlobRead { info, bytes, rest, served_by, index } =
-        call.calls.blob((&call.named, &call.key)).await?;
+        call.calls.blob(&call.named, &call.key).await?;
     let body = match info.len_bytes == bytes.len() as u64 {
         true => Body::from(bytes),
         false => Body::from_stream(stream::once(future::ready(Ok(bytes))).chain(rest)),

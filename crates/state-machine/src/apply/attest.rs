@@ -36,7 +36,7 @@ pub(super) fn apply(
     }
     match (&planned.content, &command.outcome) {
         (FileContent::Seal { first, last }, AttestOutcome::Written(attested)) => {
-            sealed(draft, &record, &planned, attested, (*first, *last))?;
+            sealed(draft, &record, &planned, attested, *first, *last)?;
         }
         (
             FileContent::Seal { .. } | FileContent::Load { .. },
@@ -102,7 +102,8 @@ fn sealed(
     record: &DatasetRecord,
     planned: &FileRecord,
     attested: &Attested,
-    (first, last): (LogIndex, LogIndex),
+    first: LogIndex,
+    last: LogIndex,
 ) -> Result<(), Stop> {
     if attested.rows != planned.rows_planned || attested.rows_hidden != 0 {
         return Err(conservation(planned.rows_planned, attested.rows_hidden, attested.rows));
@@ -234,7 +235,7 @@ pub(super) fn release_files(
     'files: for file in files {
         draft.delete(Table::File, Key::file(dataset, file.file));
         for other in &relatives {
-            if catalog::uses_object(draft.view(), *other, (file.owner(dataset), file.file))? {
+            if catalog::uses_object(draft.view(), *other, file.owner(dataset), file.file)? {
                 continue 'files;
             }
         }

@@ -33,7 +33,7 @@ pub(super) fn create(draft: &mut Draft<'_>, name: &str) -> Result<Outcome, Stop>
         return Err(draft.illegal("a cluster can have at most 256 branches"));
     }
     for table in catalog::list(draft.view(), LogIndex::MAX)? {
-        clone::create(draft, (table.dataset, None), &table.name, Some(name))?;
+        clone::create(draft, table.dataset, None, &table.name, Some(name))?;
     }
     let (index, created_at_ms, actor) = (draft.index, draft.now_ms, draft.actor.to_owned());
     draft.put(Table::Branch, Key::branch(name), &BranchRecord { index, created_at_ms, actor })?;
@@ -101,7 +101,8 @@ impl InViews {
 pub(super) fn expect_definitions(
     draft: &Draft<'_>,
     name: &str,
-    (tables, hash): (&[DatasetKey], u128),
+    tables: &[DatasetKey],
+    hash: u128,
 ) -> Result<Outcome, Stop> {
     let expected = existing(draft, name)?.index;
     match catalog::merge_state(draft.view(), name, LogIndex::MAX)?.hash(tables) == hash {
@@ -120,7 +121,7 @@ fn keep_former_names(
     let prefix = Key::branch_name(branch, "");
     for key in catalog::keys(draft.view(), Table::BranchName, &prefix)? {
         let name = &key.0[prefix.0.len()..];
-        for held in catalog::bearers_at(draft.view(), (Table::BranchName, &key))? {
+        for held in catalog::bearers_at(draft.view(), Table::BranchName, &key)? {
             if tables.iter().any(|it| it.dataset == held && it.name.as_str().as_bytes() != name) {
                 let former = Key::former_name(name, catalog::root_of(draft.view(), held)?);
                 draft.put_bytes(Table::FormerName, former, Vec::new());

@@ -13,7 +13,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &CatalogChange) -> Result<Out
         CatalogChange::Purge { dataset, dropped_at } => trash::purge(draft, *dataset, *dropped_at),
         CatalogChange::Clone { source, at, name, branch } => {
             branch.iter().try_for_each(|branch| branches::existing(draft, branch).map(drop))?;
-            clone::create(draft, (*source, *at), name, branch.as_deref())
+            clone::create(draft, *source, *at, name, branch.as_deref())
         }
         CatalogChange::Materialize { dataset } => clone::materialize(draft, *dataset),
         CatalogChange::CreateBranch { name } => branches::create(draft, name),
@@ -30,7 +30,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &CatalogChange) -> Result<Out
             namespaces::apply(draft, Some(branch), name, change).map(|()| Outcome::Maintained)
         }
         CatalogChange::ExpectDefinitions { branch, tables, hash } => {
-            branches::expect_definitions(draft, branch, (tables, *hash))
+            branches::expect_definitions(draft, branch, tables, *hash)
         }
         CatalogChange::Configure { dataset, settings, pins } => {
             maintenance::configure(draft, draft.resolved(*dataset), settings, *pins)

@@ -22,7 +22,8 @@ use crate::{Key, Table, catalog};
 
 pub(super) fn create(
     draft: &mut Draft<'_>,
-    (source, at): (DatasetKey, Option<LogIndex>),
+    source: DatasetKey,
+    at: Option<LogIndex>,
     name: &DatasetName,
     branch: Option<&str>,
 ) -> Result<Outcome, Stop> {
@@ -51,7 +52,7 @@ pub(super) fn create(
     let mut computed = catalog::computed_columns(draft.view(), source)?;
     computed.retain(|it| it.version <= then.schema_version);
     properties::put_unless_default(draft, Table::ComputedColumn, Key::dataset(dataset), &computed)?;
-    let counters = copy_rows(draft, (source, read_at), dataset, at.is_none())?;
+    let counters = copy_rows(draft, source, read_at, dataset, at.is_none())?;
     draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
     let own = catalog::schema(draft.view(), dataset, then.schema_version, LogIndex::MAX)?;
     let to = Object::Dataset(dataset);
@@ -60,7 +61,7 @@ pub(super) fn create(
             let copied = properties_at(draft, source, read_at)?;
             properties::put(draft, &to, &copied)?;
         }
-        false => copy_properties_of_format_14(draft, &newest, (&to, &own))?,
+        false => copy_properties_of_format_14(draft, &newest, &to, &own)?,
     }
     // A clone may be meant to keep the rows. The tables of a new branch need the TTL for a merge.
     if branch.is_none() || *name != newest.name {
@@ -71,7 +72,7 @@ pub(super) fn create(
     let record = DatasetRecord { dataset, name, registered_at_ms, floor, ..then };
     draft.put_dataset(branch, &record)?;
     super::constraints::adapt_to_clone(draft, &newest.name, &record)?;
-    super::indexes::inherit(draft, source, (dataset, &own))?;
+    super::indexes::inherit(draft, source, dataset, &own)?;
     history::record_change(draft, dataset)?;
     let root = catalog::root_of(draft.view(), source)?;
     let origin = CloneRecord { source, at: read_at, root, is_materializing: false };
@@ -130,10 +131,11 @@ fn properties_at(draft: &Draft<'_>, source: DatasetKey, at: LogIndex) -> Result<
 fn copy_properties_of_format_14(
     draft: &mut Draft<'_>,
     source: &DatasetRecord,
-    (to, own): (&Object, &Schema),
+    to: &Object,
+    own: &Schema,
 ) -> Result<(), Stop> {
     let now = catalog::schema(draft.view(), source.dataset, source.schema_version, LogIndex::MAX)?;
-    properties::copy(draft, (&Object::Dataset(source.dataset), &now.fields), (to, &own.fields))?;
+    properties::copy(draft, &Object::Dataset(source.dataset), &now.fields, to, &own.fields)?;
     if now.can_read(own) {
         return Ok(());
     }
@@ -203,7 +205,8 @@ fn copy_settings(
 /// Copies the records of live files and tombstones, and optionally those of unsealed rows.
 fn copy_rows(
     draft: &mut Draft<'_>,
-    (source, at): (DatasetKey, LogIndex),
+    source: DatasetKey,
+    at: LogIndex,
     clone: DatasetKey,
     with_deltas: bool,
 ) -> Result<DatasetCounters, Stop> {

@@ -34,7 +34,7 @@ pub(super) fn finish(
         let Some(new) = stored(draft.view(), dataset)? else { continue };
         check_consistent(draft, before, dataset, &new)?;
         let Some(old) = stored(before, dataset)?.filter(|old| *old != new) else { continue };
-        check_fenced(draft, (&old, &new), is_conditional)?;
+        check_fenced(draft, &old, &new, is_conditional)?;
         if old.properties == Properties::default() && new.properties == old.properties {
             continue;
         }
@@ -135,7 +135,8 @@ fn check_parts(draft: &Draft<'_>, definition: &DatasetDefinition) -> Result<(), 
 /// that exist, and a new schema version has to reject those that are on their way.
 fn check_fenced(
     draft: &Draft<'_>,
-    (old, new): (&DatasetDefinition, &DatasetDefinition),
+    old: &DatasetDefinition,
+    new: &DatasetDefinition,
     is_conditional: bool,
 ) -> Result<(), Stop> {
     let added = new.rules_beyond(old);

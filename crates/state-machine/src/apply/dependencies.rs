@@ -22,7 +22,8 @@ fn is_tracked(draft: &Draft<'_>) -> Result<bool, Stop> {
 pub(super) fn check_types(
     draft: &Draft<'_>,
     name: &DatasetName,
-    (before, after): (&[Field], &[Field]),
+    before: &[Field],
+    after: &[Field],
 ) -> Result<(), Stop> {
     let retyped = Vec::from_iter(before.iter().filter_map(|old| {
         let new = after.iter().find(|new| new.name == old.name && new.data_type != old.data_type);
@@ -179,7 +180,7 @@ fn attach_foreign_key(draft: &mut Draft<'_>, key: BoundForeignKey) -> Result<(),
     if let Some(dropped) = [&from.0, &to.0].into_iter().find(|it| it.dropped) {
         return keep(draft, dropped.dataset, vec![Dependency::ForeignKey(key)]);
     }
-    let Some(constraint) = key.named(&from.1, (&to.0.name, &to.1)) else { return Ok(()) };
+    let Some(constraint) = key.named(&from.1, &to.0.name, &to.1) else { return Ok(()) };
     let referred = constraint.foreign_key().map_or(&[][..], |it| it.columns.as_slice());
     let is_referred = |columns: &[String]| {
         columns.len() == referred.len() && columns.iter().all(|it| referred.contains(it))

@@ -37,17 +37,13 @@ pub(super) fn apply(
 ) -> Result<Outcome, Stop> {
     match change {
         ErasureChange::Begin { dataset, salt } => {
-            return begin(
-                draft,
-                (*dataset, Coverage::Rule(ErasureScope::PresentName)),
-                *salt,
-                body,
-            );
+            return begin(draft, *dataset, Coverage::Rule(ErasureScope::PresentName), *salt, body);
         }
         ErasureChange::BeginAcrossRenames { dataset, salt } => {
             return begin(
                 draft,
-                (*dataset, Coverage::Rule(ErasureScope::AcrossRenames)),
+                *dataset,
+                Coverage::Rule(ErasureScope::AcrossRenames),
                 *salt,
                 body,
             );
@@ -56,17 +52,17 @@ pub(super) fn apply(
             if !unreached.is_empty() {
                 note_unreached(draft, draft.index, unreached)?;
             }
-            return begin(draft, (*dataset, Coverage::Targets(targets, *seen)), *salt, body);
+            return begin(draft, *dataset, Coverage::Targets(targets, *seen), *salt, body);
         }
         ErasureChange::Rewrite { erasure, dataset, file, generation, rows } => {
             found(draft, *erasure, |it| it.stage == ErasureStage::Rewriting)?;
-            return rewrite::plan(draft, *erasure, (*dataset, *file, *generation), rows);
+            return rewrite::plan(draft, *erasure, *dataset, *file, *generation, rows);
         }
         ErasureChange::Confirm { erasure, stage, node, problems } => {
-            confirm(draft, (*erasure, *stage), *node, problems)?;
+            confirm(draft, *erasure, *stage, *node, problems)?;
         }
         ErasureChange::Advance { erasure, stage, seen } => {
-            advance(draft, (*erasure, *stage), *seen)?;
+            advance(draft, *erasure, *stage, *seen)?;
         }
         ErasureChange::Check { erasure } => {
             let record = found(draft, *erasure, |it| it.completion.is_some())?;
@@ -108,7 +104,8 @@ fn found(
 
 fn begin(
     draft: &mut Draft<'_>,
-    (dataset, coverage): (DatasetKey, Coverage<'_>),
+    dataset: DatasetKey,
+    coverage: Coverage<'_>,
     salt: [u8; 32],
     body: &Bytes,
 ) -> Result<Outcome, Stop> {
@@ -288,7 +285,8 @@ fn enter(
 
 fn confirm(
     draft: &mut Draft<'_>,
-    (id, stage): (LogIndex, LogIndex),
+    id: LogIndex,
+    stage: LogIndex,
     node: NodeId,
     problems: &[String],
 ) -> Result<(), Stop> {
@@ -301,14 +299,15 @@ fn confirm(
 
 fn advance(
     draft: &mut Draft<'_>,
-    (id, stage): (LogIndex, LogIndex),
+    id: LogIndex,
+    stage: LogIndex,
     seen: LogIndex,
 ) -> Result<(), Stop> {
     let mut record = found(draft, id, |it| it.stage_since == stage)?;
     let tables = catalog::families(draft.view(), &record.roots)?;
     let next = match record.stage {
         ErasureStage::Rewriting => {
-            tables.iter().try_for_each(|table| check_scanned(draft, table.dataset, (id, seen)))?;
+            tables.iter().try_for_each(|table| check_scanned(draft, table.dataset, id, seen))?;
             ErasureStage::Deleting
         }
         ErasureStage::Deleting => ErasureStage::Redacting { next: None },
@@ -330,7 +329,8 @@ fn advance(
 fn check_scanned(
     draft: &Draft<'_>,
     table: DatasetKey,
-    (id, seen): (LogIndex, LogIndex),
+    id: LogIndex,
+    seen: LogIndex,
 ) -> Result<(), Stop> {
     let files = catalog::files(draft.view(), table, LogIndex::MAX)?;
     let mut earlier = files.iter().filter(|file| file.predates(id));

@@ -52,7 +52,7 @@ pub(super) fn replace_schema(
         schema.check_lance()?;
     }
     if let Some(name) = InViews::of(draft, &record)?.name() {
-        views::check_columns(draft, &name, (&before, &schema.fields))?;
+        views::check_columns(draft, &name, &before, &schema.fields)?;
     }
     assert!(next_field >= record.next_field, "column ids are never reused");
 
@@ -62,7 +62,7 @@ pub(super) fn replace_schema(
         constraints::check_generated(draft, &constraint, &before, schema)?;
     }
     let object = Object::Dataset(dataset);
-    properties::copy(draft, (&object, &before), (&object, &schema.fields))?;
+    properties::copy(draft, &object, &before, &object, &schema.fields)?;
     for constraint in catalog::constraints(draft.view(), dataset)? {
         constraints::check_unique(draft, &constraint, &schema.fields)?;
     }

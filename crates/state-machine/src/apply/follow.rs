@@ -18,7 +18,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &FollowChange) -> Result<(), 
     match change {
         FollowChange::Progress(tables) => tables
             .iter()
-            .try_for_each(|(dataset, read_at, steps)| progress(draft, (*dataset, *read_at), steps)),
+            .try_for_each(|(dataset, read_at, steps)| progress(draft, *dataset, *read_at, steps)),
         FollowChange::PutSchema(name, connector) => put_schema(draft, name, connector),
         FollowChange::AddTable { schema, dataset, source_table } => {
             add_table(draft, schema, draft.resolved(*dataset), source_table)
@@ -168,7 +168,8 @@ fn add_table(
 
 fn progress(
     draft: &mut Draft<'_>,
-    (dataset, read_at): (DatasetKey, LogIndex),
+    dataset: DatasetKey,
+    read_at: LogIndex,
     steps: &[TableProgress],
 ) -> Result<(), Stop> {
     let (mut record, mut state) =

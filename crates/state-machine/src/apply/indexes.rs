@@ -164,7 +164,7 @@ pub(super) fn alter(
         IndexChange::Promote { trial, if_unchanged } => {
             promote(draft, dataset, index, *trial, *if_unchanged)?;
         }
-        IndexChange::Tuning(change) => tune(draft, (dataset, &schema), index, change)?,
+        IndexChange::Tuning(change) => tune(draft, dataset, &schema, index, change)?,
         IndexChange::Rollback => {
             index.options.params =
                 index.previous.pop().ok_or_else(|| fault(IndexFault::NoPromotion))?;
@@ -179,7 +179,8 @@ pub(super) fn alter(
 
 fn tune(
     draft: &mut Draft<'_>,
-    (dataset, schema): (DatasetKey, &Schema),
+    dataset: DatasetKey,
+    schema: &Schema,
     index: &mut IndexRecord,
     change: &TuningChange,
 ) -> Result<(), Stop> {
@@ -330,7 +331,8 @@ pub(super) fn restore(
 pub(super) fn inherit(
     draft: &mut Draft<'_>,
     source: DatasetKey,
-    (clone, schema): (DatasetKey, &Schema),
+    clone: DatasetKey,
+    schema: &Schema,
 ) -> Result<(), Stop> {
     if catalog::format(draft.view())? < IDENTITY_FORMAT {
         return Ok(());

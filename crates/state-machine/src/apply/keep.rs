@@ -21,7 +21,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Keep) -> Result<Outcome, St
     let kept = catalog::kept(draft.view(), dataset)?;
     let changed = match &command.change {
         KeepChange::Move { bucket, files } => {
-            let Some(changed) = moved(draft, dataset, kept, (bucket, *files))? else {
+            let Some(changed) = moved(draft, dataset, kept, bucket, *files)? else {
                 return Ok(Outcome::Kept);
             };
             draft.effect(Effect::Sweep { dataset });
@@ -52,7 +52,8 @@ fn moved(
     draft: &Draft<'_>,
     dataset: DatasetKey,
     kept: KeepRecord,
-    (bucket, files): (&str, u128),
+    bucket: &str,
+    files: u128,
 ) -> Result<Option<KeepRecord>, Stop> {
     register::check_bucket(bucket).map_err(|error| draft.illegal_value(&error))?;
     let record = draft.live_dataset(dataset)?;

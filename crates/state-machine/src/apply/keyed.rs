@@ -35,7 +35,7 @@ pub(super) fn apply(
         RowWrite::Tombstone(write) => tombstone::apply(draft, write, body),
         RowWrite::Transaction(write) => transaction::apply(draft, write),
         RowWrite::TombstoneOfKey { tombstone: write, schema_version, key } => {
-            tombstone::check_key(draft, write.dataset, (*schema_version, key))?;
+            tombstone::check_key(draft, write.dataset, *schema_version, key)?;
             tombstone::apply(draft, write, body)
         }
     }?;
@@ -70,7 +70,7 @@ fn answer_shares(
             );
         }
     };
-    session::answer_shares(draft, (&command.shares, &entry.envelope.actor), outcome)
+    session::answer_shares(draft, &command.shares, &entry.envelope.actor, outcome)
 }
 
 fn check_sets<'a>(

@@ -144,8 +144,10 @@ pub(super) fn renamed(column: &str, before: &[Field], after: &[Field]) -> Option
 /// by id.
 pub(super) fn copy(
     draft: &mut Draft<'_>,
-    (from, before): (&Object, &[Field]),
-    (to, after): (&Object, &[Field]),
+    from: &Object,
+    before: &[Field],
+    to: &Object,
+    after: &[Field],
 ) -> Result<(), Stop> {
     let mut record = catalog::properties(draft.view(), from)?;
     let renamed = |column: &String| renamed(column, before, after);

@@ -61,7 +61,7 @@ pub(super) fn make_way(
     fields: &[Field],
 ) -> Result<(), Stop> {
     let Some(before) = columns_of(draft, name)? else { return Ok(()) };
-    check_columns(draft, name, (&before, fields))?;
+    check_columns(draft, name, &before, fields)?;
     if catalog::query_view(draft.view(), name)?.is_some() {
         draft.delete(Table::QueryView, Key::name(name));
     }
@@ -83,7 +83,8 @@ pub(super) fn columns_of(
 pub(super) fn check_columns(
     draft: &Draft<'_>,
     name: &DatasetName,
-    (before, after): (&[Field], &[Field]),
+    before: &[Field],
+    after: &[Field],
 ) -> Result<(), Stop> {
     let is_kept = |column: &&String| {
         let [old, new] = [before, after].map(|fields| fields.iter().find(|it| it.name == **column));
@@ -97,7 +98,7 @@ pub(super) fn check_columns(
             return views::needed(format!("column {column:?}"), vec![view]);
         }
     }
-    super::dependencies::check_types(draft, name, (before, after))
+    super::dependencies::check_types(draft, name, before, after)
 }
 
 /// Refuses sources through which a view would read itself, or too many other views.

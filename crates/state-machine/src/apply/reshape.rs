@@ -38,7 +38,7 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Reshape) -> Result<(),
     match &command.change {
         None | Some(ColumnChange::Computed(_) | ColumnChange::MaybeComputed(_)) => {}
         Some(ColumnChange::Rename { column, to, texts }) => {
-            return rename(draft, &table, (column, to), texts);
+            return rename(draft, &table, column, to, texts);
         }
         Some(ColumnChange::Nullable(column, is_allowed)) => {
             field_of(&mut schema, column)?.nullable = *is_allowed;
@@ -136,7 +136,8 @@ fn is_on_a_branch(draft: &Draft<'_>, table: &DatasetRecord) -> Result<bool, Stop
 fn rename(
     draft: &mut Draft<'_>,
     table: &DatasetRecord,
-    (column, to): (&String, &String),
+    column: &String,
+    to: &String,
     texts: &[(DatasetName, String)],
 ) -> Result<(), Stop> {
     let may_follow = !is_on_a_branch(draft, table)?;

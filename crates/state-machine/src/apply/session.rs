@@ -41,7 +41,8 @@ pub(super) fn admit(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<Admission
 /// one that must not run rejects the whole write.
 pub(super) fn answer_shares(
     draft: &mut Draft<'_>,
-    (shares, actor): (&[Share], &str),
+    shares: &[Share],
+    actor: &str,
     outcome: fn(u64) -> Outcome,
 ) -> Result<(), Stop> {
     let page = |it: &Share| (it.session.id, it.session.sequence.0 / PAGE_RESULTS);

@@ -42,7 +42,8 @@ pub(super) fn apply(
 pub(super) fn check_key(
     draft: &Draft<'_>,
     dataset: DatasetKey,
-    (found, key): (SchemaVersion, &Schema),
+    found: SchemaVersion,
+    key: &Schema,
 ) -> Result<(), Stop> {
     let current = draft.live_dataset(dataset)?.schema_version;
     match catalog::schema(draft.view(), dataset, current, LogIndex::MAX)?.has_key_of(key) {

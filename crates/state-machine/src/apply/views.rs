@@ -44,7 +44,7 @@ pub(super) fn put(draft: &mut Draft<'_>, command: &PutView) -> Result<Outcome, S
     // Names of columns have the rules of a dataset's.
     let schema = Schema { fields: fields.clone(), key_columns: Vec::new() };
     schema.validate().map_err(|error| draft.illegal_value(&error))?;
-    check_columns(draft, name, (&fields, &fields))?;
+    check_columns(draft, name, &fields, &fields)?;
     query_views::make_way(draft, name, &fields)?;
     check_filters(&views, name, definition)?;
     let (definition, changed_at) = (definition.clone(), draft.index);
@@ -108,7 +108,8 @@ pub(super) fn check_unneeded(draft: &Draft<'_>, name: &DatasetName) -> Result<()
 pub(super) fn check_columns(
     draft: &Draft<'_>,
     name: &DatasetName,
-    (before, fields): (&[Field], &[Field]),
+    before: &[Field],
+    fields: &[Field],
 ) -> Result<(), Stop> {
     let is_another =
         |field: &Field| before.iter().any(|old| old.name == field.name && old.id != field.id);
@@ -126,7 +127,7 @@ pub(super) fn check_columns(
         }
     }
     missing.pop_first().map_or(Ok(()), |(what, views)| needed(what, views))?;
-    query_views::check_columns(draft, name, (before, fields))
+    query_views::check_columns(draft, name, before, fields)
 }
 
 /// Refuses a definition that shows other values in a column by which a view over it filters: no redacted value is the one

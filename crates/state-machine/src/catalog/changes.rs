@@ -54,10 +54,11 @@ pub enum TableChange {
 pub fn changes(
     view: &dyn View,
     key: DatasetKey,
-    (after, upto): (LogIndex, LogIndex),
+    after: LogIndex,
+    upto: LogIndex,
 ) -> Result<Vec<(LogIndex, TableChange)>, ViewError> {
-    let mut all = schema_changes(view, key, (after, upto))?;
-    let (truncations, loads) = file_changes(view, key, (after, upto))?;
+    let mut all = schema_changes(view, key, after, upto)?;
+    let (truncations, loads) = file_changes(view, key, after, upto)?;
     let mut rewrites = Vec::new();
     for index in truncations {
         match removed(view, key, index)? {
@@ -70,7 +71,7 @@ pub fn changes(
             }
         }
     }
-    for (index, stored) in ever_stored(view, Table::Tombstone, key, (after, upto), usize::MAX)? {
+    for (index, stored) in ever_stored(view, Table::Tombstone, key, after, upto, usize::MAX)? {
         all.push((index, TableChange::Delete(key_block(view, &stored, index)?)));
     }
     all.append(&mut rewrites);
@@ -80,7 +81,7 @@ pub fn changes(
         }
     }
     all.extend(loads.into_iter().map(|file| (file.folded_to, TableChange::File(file))));
-    for (index, stored) in ever_stored(view, Table::Delta, key, (after, upto), usize::MAX)? {
+    for (index, stored) in ever_stored(view, Table::Delta, key, after, upto, usize::MAX)? {
         let delta = record_at(view, Table::Delta, &stored, index)?;
         let delta = delta.ok_or(ViewError::Dangling { table: Table::Delta })?;
         all.push((index, TableChange::Delta(delta)));
@@ -98,16 +99,17 @@ pub fn changes(
 pub fn page_end(
     view: &dyn View,
     key: DatasetKey,
-    (after, mut upto): (LogIndex, LogIndex),
+    after: LogIndex,
+    mut upto: LogIndex,
 ) -> Result<LogIndex, ViewError> {
     let first = after.next().max(super::created_at(view, key)?);
-    if let Some((index, _)) = schema_changes(view, key, (first, upto))?.first() {
+    if let Some((index, _)) = schema_changes(view, key, first, upto)?.first() {
         upto = LogIndex(index.0 - 1);
     }
-    let deltas = ever_stored(view, Table::Delta, key, (after, upto), PAGE_WRITES)?;
+    let deltas = ever_stored(view, Table::Delta, key, after, upto, PAGE_WRITES)?;
     upto = deltas.get(PAGE_WRITES - 1).map_or(upto, |(index, _)| *index);
     let (tombstones, mut keys) =
-        (ever_stored(view, Table::Tombstone, key, (after, upto), PAGE_WRITES)?, 0);
+        (ever_stored(view, Table::Tombstone, key, after, upto, PAGE_WRITES)?, 0);
     for (nth, (index, stored)) in (1..).zip(&tombstones) {
         keys += u64::from(key_block(view, stored, *index)?.len());
         if PAGE_KEYS <= keys || nth == PAGE_WRITES {
@@ -125,9 +127,10 @@ pub fn page_end(
 pub fn tombstone_page(
     view: &dyn View,
     key: DatasetKey,
-    range: (LogIndex, LogIndex),
+    after: LogIndex,
+    upto: LogIndex,
 ) -> Result<Vec<(LogIndex, Key, KeyBlock)>, ViewError> {
-    let mut stored = ever_stored(view, Table::Tombstone, key, range, PAGE_WRITES)?;
+    let mut stored = ever_stored(view, Table::Tombstone, key, after, upto, PAGE_WRITES)?;
     if let Some(&(last, _)) = stored.get(PAGE_WRITES - 1) {
         stored.retain(|(index, _)| *index < last);
     }
@@ -153,7 +156,8 @@ fn key_block(view: &dyn View, stored: &Key, at: LogIndex) -> Result<KeyBlock, Vi
 fn schema_changes(
     view: &dyn View,
     key: DatasetKey,
-    (after, upto): (LogIndex, LogIndex),
+    after: LogIndex,
+    upto: LogIndex,
 ) -> Result<Vec<(LogIndex, TableChange)>, ViewError> {
     let version_at = |at| {
         let version = dataset(view, key, at)?.map(|it| it.schema_version);
@@ -189,13 +193,14 @@ pub(super) fn removed(
 fn file_changes(
     view: &dyn View,
     key: DatasetKey,
-    (after, upto): (LogIndex, LogIndex),
+    after: LogIndex,
+    upto: LogIndex,
 ) -> Result<(BTreeSet<LogIndex>, Vec<FileRecord>), ViewError> {
     let mut files = Vec::new();
     for before in current_files(view, key, after)? {
         files.extend(file(view, key, before.file, upto)?);
     }
-    files.extend(files_from(view, key, (after.0 + 1, usize::MAX), upto)?);
+    files.extend(files_from(view, key, after.0 + 1, usize::MAX, upto)?);
     let is_within = |index: LogIndex| after < index && index <= upto;
     let mut reservations: BTreeSet<_> = files.iter().filter_map(|it| it.reserved_by).collect();
     let is_recent = |file: &&FileRecord| file.reserved_by.is_some_and(|by| after.0 < by.0);
@@ -227,7 +232,8 @@ fn ever_stored(
     view: &dyn View,
     table: Table,
     key: DatasetKey,
-    (after, upto): (LogIndex, LogIndex),
+    after: LogIndex,
+    upto: LogIndex,
     limit: usize,
 ) -> Result<Vec<(LogIndex, Key)>, ViewError> {
     let (prefix, mut found) = (Key::dataset(key), BTreeMap::new());

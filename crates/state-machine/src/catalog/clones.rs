@@ -59,7 +59,8 @@ pub(crate) fn relatives(
 pub(crate) fn uses_object(
     view: &dyn View,
     dataset: DatasetKey,
-    (owner, id): (DatasetKey, FileId),
+    owner: DatasetKey,
+    id: FileId,
 ) -> Result<bool, ViewError> {
     Ok(file(view, dataset, id, LogIndex::MAX)?.is_some_and(|it| it.owner(dataset) == owner))
 }

@@ -41,7 +41,7 @@ pub fn compaction_outputs(
     first: FileId,
     at: LogIndex,
 ) -> Result<Vec<FileRecord>, ViewError> {
-    let mut files = super::files_from(view, dataset, (first.0, usize::MAX), at)?;
+    let mut files = super::files_from(view, dataset, first.0, usize::MAX, at)?;
     files.retain(|file| file.first_output() == first);
     Ok(files)
 }

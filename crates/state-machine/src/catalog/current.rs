@@ -43,7 +43,7 @@ pub(super) fn visit_current_files(
     }
     let mut next = Some(hint.scan_from);
     while let Some(from) = next {
-        let page = files_from(view, key, (from, SCAN_FILES), at)?;
+        let page = files_from(view, key, from, SCAN_FILES, at)?;
         next = page.get(SCAN_FILES - 1).map(|last| last.file.0 + 1);
         page.into_iter().filter(is_current).for_each(&mut *visit);
     }
@@ -122,7 +122,7 @@ pub(super) fn find_file<T>(
 ) -> Result<Option<T>, ViewError> {
     let mut next = Some(from);
     while let Some(from) = next {
-        let page = files_from(view, key, (from, PAGE_FILES), at)?;
+        let page = files_from(view, key, from, PAGE_FILES, at)?;
         next = page.get(PAGE_FILES - 1).map(|last| last.file.0 + 1);
         if let Some(found) = page.into_iter().find_map(&select) {
             return Ok(Some(found));
@@ -149,7 +149,8 @@ fn first_sealed_by(record: &FileRecord) -> Option<LogIndex> {
 pub fn files_from(
     view: &dyn View,
     key: DatasetKey,
-    (from, limit): (u64, usize),
+    from: u64,
+    limit: usize,
     at: LogIndex,
 ) -> Result<Vec<FileRecord>, ViewError> {
     let (prefix, from) = (Key::dataset(key), Key::file(key, FileId(from)));

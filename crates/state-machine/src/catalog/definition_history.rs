@@ -113,7 +113,7 @@ pub fn definition(
             if before == after && may_be_rewrite(view, dataset, SchemaVersion(number + 1))? {
                 properties.declared_types.retain(|_, it| declared_length(it).is_none());
             }
-            properties = before_change(properties, (&before, &after), SchemaVersion(number));
+            properties = before_change(properties, &before, &after, SchemaVersion(number));
             later = Some(before);
         }
     }
@@ -152,7 +152,8 @@ pub fn may_be_rewrite(
 /// is that of `before`.
 fn before_change(
     mut properties: Properties,
-    (before, after): (&Schema, &Schema),
+    before: &Schema,
+    after: &Schema,
     version: SchemaVersion,
 ) -> Properties {
     let old = |column: &String| {
@@ -226,7 +227,7 @@ mod tests {
             ),
         ];
         for (before, expected) in cases {
-            let found = before_change(properties("code", 4), (&before, &after), SchemaVersion(1));
+            let found = before_change(properties("code", 4), &before, &after, SchemaVersion(1));
             assert_eq!(found, expected);
         }
     }

@@ -300,9 +300,9 @@ impl TableColumns<'_> {
             let replaces = |(_, change): &(LogIndex, TableChange)| {
                 matches!(change, TableChange::Truncate | TableChange::Rewrite { .. })
             };
-            let entry = (LogIndex(index.0 - 1), index);
+            let before = LogIndex(index.0 - 1);
             if Some(index) <= floor
-                || catalog::changes(view, self.table, entry)?.iter().any(replaces)
+                || catalog::changes(view, self.table, before, index)?.iter().any(replaces)
             {
                 return Ok(true);
             }

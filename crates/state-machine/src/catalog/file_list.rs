@@ -49,7 +49,8 @@ impl FileList {
     pub fn updated(
         self: Arc<Self>,
         view: &dyn View,
-        (key, at): (DatasetKey, LogIndex),
+        key: DatasetKey,
+        at: LogIndex,
         changed: &BTreeSet<FileId>,
     ) -> Result<Arc<Self>, ViewError> {
         if changed.is_empty() {

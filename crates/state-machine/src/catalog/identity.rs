@@ -69,13 +69,14 @@ pub fn table_at(
 /// A local fault.
 pub fn bearers(view: &dyn View, name: &DatasetName) -> Result<Vec<DatasetKey>, ViewError> {
     let (table, key) = name_key(view.branch(), name);
-    bearers_at(view, (table, &key))
+    bearers_at(view, table, &key)
 }
 
 /// As [`bearers`], by the record of the name. Such records are never pruned.
 pub(crate) fn bearers_at(
     view: &dyn View,
-    (table, key): (Table, &Key),
+    table: Table,
+    key: &Key,
 ) -> Result<Vec<DatasetKey>, ViewError> {
     let mut all = Vec::new();
     for value in view.versions(table, key)?.into_iter().filter_map(|version| version.value) {

@@ -143,7 +143,8 @@ pub fn base_of(
 /// A local fault.
 pub fn is_written_since_base(
     view: &dyn View,
-    (branch, base): (&BranchRecord, Option<&BaseRecord>),
+    branch: &BranchRecord,
+    base: Option<&BaseRecord>,
     table: &TableState,
 ) -> Result<bool, ViewError> {
     let counters = catalog::counters(view, table.dataset)?;

@@ -50,7 +50,7 @@ impl BoundForeignKey {
 
     /// Returns it under the names that its columns have in two schemas, unless one is gone.
     #[must_use]
-    pub fn named(&self, from: &Schema, (table, to): (&DatasetName, &Schema)) -> Option<Constraint> {
+    pub fn named(&self, from: &Schema, table: &DatasetName, to: &Schema) -> Option<Constraint> {
         let names = |ids: &[FieldId], schema: &Schema| -> Option<Vec<String>> {
             let name =
                 |id: &FieldId| Some(schema.fields.iter().find(|it| it.id == *id)?.name.clone());

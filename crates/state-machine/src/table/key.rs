@@ -166,7 +166,7 @@ impl Key {
 
     /// The key of an object that an erasure has planned to replace.
     #[must_use]
-    pub fn erased_file(id: LogIndex, (owner, file): (DatasetKey, FileId), generation: u32) -> Self {
+    pub fn erased_file(id: LogIndex, owner: DatasetKey, file: FileId, generation: u32) -> Self {
         let files = Self::erasure_part(id, crate::record::ErasurePart::Files);
         files.then(&Self::file(owner, file).0).then(&generation.to_be_bytes())
     }

@@ -18,7 +18,8 @@ impl Workload {
     pub(super) fn constraint_change(
         &mut self,
         view: &dyn View,
-        (dataset, index): (DatasetKey, LogIndex),
+        dataset: DatasetKey,
+        index: LogIndex,
     ) -> Result<Command, ViewError> {
         let set = |it| Step::Define(Definition::SetProperty(Object::Dataset(dataset), it));
         let (sequence, column) = (SequenceId(self.prng.below(2)), || "text".to_owned());

@@ -108,7 +108,7 @@ impl HiddenObjects {
     /// As [`Self::list`].
     pub async fn read(&self, version: &HiddenObject) -> Result<Bytes> {
         let query = [(version.kind.protocol().id_parameter, version.id.as_str())];
-        self.send(("GET", Operation::Get), &version.full_key, &query).await
+        self.send("GET", Operation::Get, &version.full_key, &query).await
     }
 
     /// Deletes a version, or aborts an upload.
@@ -117,7 +117,7 @@ impl HiddenObjects {
     /// As [`Self::list`]. Object Lock refuses it.
     pub async fn delete(&self, object: &HiddenObject) -> Result<()> {
         let query = [(object.kind.protocol().id_parameter, object.id.as_str())];
-        match self.send(("DELETE", Operation::Delete), &object.full_key, &query).await {
+        match self.send("DELETE", Operation::Delete, &object.full_key, &query).await {
             Ok(_) | Err(Error::Store { source: object_store::Error::NotFound { .. }, .. }) => {
                 Ok(())
             }
@@ -156,7 +156,7 @@ impl HiddenObjects {
                 query.push(("key-marker", key.as_str()));
                 query.extend((!id.is_empty()).then_some((protocol.marker_parameter, id.as_str())));
             }
-            let page = self.send(("GET", Operation::List), "", &query).await?;
+            let page = self.send("GET", Operation::List, "", &query).await?;
             let page = String::from_utf8_lossy(&page);
             found.extend(parse(kind, &page, &prefix).ok_or_else(invalid)?);
             if text(&page, "IsTruncated").is_none_or(|it| it != "true") {
@@ -184,7 +184,8 @@ impl HiddenObjects {
 
     async fn send(
         &self,
-        (method, operation): (&str, Operation),
+        method: &str,
+        operation: Operation,
         key: &str,
         query: &[(&str, &str)],
     ) -> Result<Bytes> {

@@ -36,7 +36,8 @@ pub(super) struct S3Store {
 
 impl S3Store {
     pub(super) fn new(
-        (client, builder): (AmazonS3, AmazonS3Builder),
+        client: AmazonS3,
+        builder: AmazonS3Builder,
         prefix: Path,
         single_delete: Option<Arc<SingleDelete>>,
     ) -> Self {

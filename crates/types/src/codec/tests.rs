@@ -107,7 +107,7 @@ fn a_writer_version_that_an_older_binary_logged_and_refused_stays_unknown() {
     let register = Envelope { command, ..envelope() };
     let entry = Entry::command(&register, b"").expect("small");
     assert_eq!((entry.format(), entry.envelope().as_ref()), (8, Ok(&register)));
-    let older = Entry::frame((EntryKind::Command, 1), entry.header(), b"").expect("small");
+    let older = Entry::frame(EntryKind::Command, 1, entry.header(), b"").expect("small");
     let Command::Register(read) = older.envelope().expect("decodes").command else { panic!() };
     assert_eq!(read.options.recipe.fault(), Some("the writer has no such version"));
 }

@@ -17,7 +17,7 @@ pub fn keyed<M: Model>(model: &M, history: &History, budget: &Budget<'_>) -> Ver
     let judge = |(subject, operations): (&String, &Vec<&Operation>)| {
         let mut answered = answered(operations);
         answered.sort_by_key(|(index, operation)| (*index, operation.call.is_read()));
-        let mut verdicts = vec![replay(model, subject, &answered, operations, (&timeline, budget))];
+        let mut verdicts = vec![replay(model, subject, &answered, operations, &timeline, budget)];
         let differing = different(subject, &answered);
         verdicts.extend(differing.map(|evidence| Verdict::Invalid(vec![evidence])));
         Verdict::merge(verdicts)
@@ -34,7 +34,8 @@ fn replay<M: Model>(
     subject: &str,
     answered: &[(LogIndex, &Operation)],
     operations: &[&Operation],
-    (timeline, budget): (&Timeline, &Budget<'_>),
+    timeline: &Timeline,
+    budget: &Budget<'_>,
 ) -> Verdict {
     let mut entries = Vec::with_capacity(operations.len());
     for (position, (_, operation)) in answered.iter().enumerate() {

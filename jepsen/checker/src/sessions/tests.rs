@@ -17,7 +17,7 @@ fn command(session: u64, sequence: u64) -> Call {
     Call::Increment { session, sequence }
 }
 
-fn increment(process: u64, time: Range<u64>, (session, sequence): (u64, u64), count: u64) -> Line {
+fn increment(process: u64, time: Range<u64>, session: u64, sequence: u64, count: u64) -> Line {
     ok(process, time, command(session, sequence), Reply::Incremented { count }, count)
 }
 
@@ -37,9 +37,9 @@ fn invalid(lines: impl IntoIterator<Item = Line>, expected: &[Anomaly]) {
 #[test]
 fn a_command_that_is_sent_again_has_one_effect_and_one_answer() {
     valid([
-        increment(0, 1..2, (1, 1), 1),
-        increment(0, 3..4, (1, 1), 1),
-        increment(1, 3..6, (2, 1), 2),
+        increment(0, 1..2, 1, 1, 1),
+        increment(0, 3..4, 1, 1, 1),
+        increment(1, 3..6, 2, 1, 2),
         count(0, 7..8, 2),
     ]);
 }
@@ -47,18 +47,18 @@ fn a_command_that_is_sent_again_has_one_effect_and_one_answer() {
 #[test]
 fn unknown_commands_may_count_or_not() {
     for total in [1, 2] {
-        valid([increment(0, 1..2, (1, 1), 1), info(1, 1.., command(2, 1)), count(0, 7..8, total)]);
+        valid([increment(0, 1..2, 1, 1, 1), info(1, 1.., command(2, 1)), count(0, 7..8, total)]);
     }
 }
 
 #[test]
 fn a_double_apply() {
     invalid(
-        [increment(0, 1..2, (1, 1), 1), increment(0, 3..4, (1, 1), 1), count(0, 7..8, 2)],
+        [increment(0, 1..2, 1, 1, 1), increment(0, 3..4, 1, 1, 1), count(0, 7..8, 2)],
         &[Anomaly::DoubleApply],
     );
     invalid(
-        [increment(0, 1..2, (1, 1), 1), fail(1, 1..3, command(2, 1)), count(0, 7..8, 2)],
+        [increment(0, 1..2, 1, 1, 1), fail(1, 1..3, command(2, 1)), count(0, 7..8, 2)],
         &[Anomaly::DoubleApply],
     );
 }
@@ -67,9 +67,9 @@ fn a_double_apply() {
 fn a_resend_with_another_answer() {
     invalid(
         [
-            increment(0, 1..2, (1, 1), 1),
-            increment(2, 1..6, (1, 2), 2),
-            increment(0, 3..4, (1, 1), 2),
+            increment(0, 1..2, 1, 1, 1),
+            increment(2, 1..6, 1, 2, 2),
+            increment(0, 3..4, 1, 1, 2),
             count(0, 7..8, 2),
         ],
         &[Anomaly::DifferentReply],
@@ -78,21 +78,21 @@ fn a_resend_with_another_answer() {
 
 #[test]
 fn a_lost_increment() {
-    let lines = [increment(0, 1..2, (1, 1), 1), count(0, 7..8, 0)];
+    let lines = [increment(0, 1..2, 1, 1, 1), count(0, 7..8, 0)];
     invalid(lines, &[Anomaly::LostIncrement]);
 }
 
 #[test]
 fn what_touches_is_concurrent() {
-    valid([increment(0, 1..4, (1, 1), 1), count(1, 4..5, 0), count(1, 6..7, 1)]);
+    valid([increment(0, 1..4, 1, 1, 1), count(1, 4..5, 0), count(1, 6..7, 1)]);
 }
 
 #[test]
 fn two_commands_that_make_the_same_number() {
     invalid(
         [
-            increment(0, 1..4, (1, 1), 1),
-            increment(1, 2..5, (2, 1), 1),
+            increment(0, 1..4, 1, 1, 1),
+            increment(1, 2..5, 2, 1, 1),
             info(2, 1.., command(3, 1)),
             count(0, 7..8, 2),
         ],
@@ -111,7 +111,7 @@ fn a_counter_that_falls() {
 #[test]
 fn a_counter_that_nobody_read_in_the_end_is_unknown() {
     assert_eq!(check(&history([])), Verdict::Unknown(Doubt::Empty));
-    let lines = [count(1, 1..3, 0), increment(0, 2..4, (1, 1), 1)];
+    let lines = [count(1, 1..3, 0), increment(0, 2..4, 1, 1, 1)];
     assert_eq!(check(&history(lines)), Verdict::Unknown(Doubt::NoFinalRead));
 }
 

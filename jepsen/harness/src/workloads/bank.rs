@@ -64,7 +64,7 @@ async fn open(client: &mut Client<'_>, name: &str) -> Result<(), Fault> {
     let write = Write { expected_index: Some(first), ..client.write(name) };
     let rows: Vec<Vec<i64>> =
         initial().into_iter().map(|(account, balance)| vec![signed(account), balance]).collect();
-    lake.append(&write, (&COLUMNS, &rows), false).await?;
+    lake.append(&write, &COLUMNS, &rows, false).await?;
     Ok(())
 }
 
@@ -83,14 +83,14 @@ async fn transfer(client: &mut Client<'_>, name: &str) -> Ending {
             .0;
     }
     match client.prng.one_in(2) {
-        true => client.call(name, call, tag, moved(&lake, write, (from, to, amount))).await.0,
+        true => client.call(name, call, tag, moved(&lake, write, from, to, amount)).await.0,
         // After a conflict the server runs it again, so its tag can be in the log several times.
-        false => client.call(name, call, None, updated(&lake, write, (from, to, amount))).await.0,
+        false => client.call(name, call, None, updated(&lake, write, from, to, amount)).await.0,
     }
 }
 
 /// An overdraft would set the balance to NULL, which fails the whole statement.
-async fn updated(lake: &Lake, write: Write<'_>, (from, to, amount): (u64, u64, i64)) -> Told {
+async fn updated(lake: &Lake, write: Write<'_>, from: u64, to: u64, amount: i64) -> Told {
     let sql = format!(
         "UPDATE \"{}\" SET balance = CASE WHEN account = {to} THEN balance + {amount} \
          WHEN {amount} <= balance THEN balance - {amount} END WHERE account IN ({from}, {to})",
@@ -102,7 +102,7 @@ async fn updated(lake: &Lake, write: Write<'_>, (from, to, amount): (u64, u64, i
     }
 }
 
-async fn moved(lake: &Lake, write: Write<'_>, (from, to, amount): (u64, u64, i64)) -> Told {
+async fn moved(lake: &Lake, write: Write<'_>, from: u64, to: u64, amount: i64) -> Told {
     let (changed_at, index) = last_change(lake, write.name).await?;
     let (balances, _) = balances(lake, write.name, Some(index)).await.map_err(harmless)?;
     let of = |account| balances.get(&account).copied().unwrap_or(0);
@@ -111,7 +111,7 @@ async fn moved(lake: &Lake, write: Write<'_>, (from, to, amount): (u64, u64, i64
     }
     let write = Write { expected_index: Some(changed_at), ..write };
     let rows = [vec![signed(from), of(from) - amount], vec![signed(to), of(to) + amount]];
-    let index = lake.append(&write, (&COLUMNS, &rows), true).await?;
+    let index = lake.append(&write, &COLUMNS, &rows, true).await?;
     Ok((Reply::Done, index))
 }
 

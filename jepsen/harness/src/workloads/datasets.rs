@@ -46,7 +46,7 @@ pub(crate) async fn step(client: &mut Client<'_>, shared: &Shared) {
 }
 
 async fn register(lake: &Lake, write: &Write<'_>, spec: u64) -> Told {
-    let made = lake.register(write, (&COLUMNS, keys(spec)), SEAL_ROWS).await?;
+    let made = lake.register(write, &COLUMNS, keys(spec), SEAL_ROWS).await?;
     let reply = match made.existing {
         // The same dataset is there already: as far as the model goes, it was refused.
         true => Reply::Refused,

@@ -129,7 +129,7 @@ async fn atomically(lake: &Lake, write: Write<'_>, steps: &[Step]) -> Told {
         return Ok((Reply::Transacted { lists }, index));
     }
     let write = Write { expected_index: Some(changed_at), ..write };
-    let index = lake.append(&write, (&PLACED, &rows), false).await?;
+    let index = lake.append(&write, &PLACED, &rows, false).await?;
     Ok((Reply::Transacted { lists }, index))
 }
 
@@ -159,7 +159,7 @@ async fn blindly(lake: &Lake, write: Write<'_>, steps: &[Step]) -> Told {
         }
     }
     if !rows.is_empty() {
-        let index = lake.append(&write, (&LOOSE, &rows), false).await?;
+        let index = lake.append(&write, &LOOSE, &rows, false).await?;
         return Ok((Reply::Transacted { lists: answers(steps, &Lists::new()) }, index));
     }
     let sql = format!("SELECT list, value FROM \"{}\"", write.name);

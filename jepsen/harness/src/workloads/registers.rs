@@ -69,7 +69,7 @@ async fn register(client: &mut Client<'_>, shared: &Shared, key: u64, name: &str
 }
 
 async fn put(lake: &Lake, write: &Write<'_>, value: i64) -> Told {
-    let version = lake.append(write, (&COLUMNS, &[vec![0, value]]), true).await?;
+    let version = lake.append(write, &COLUMNS, &[vec![0, value]], true).await?;
     Ok((Reply::Written { version }, version))
 }
 
@@ -126,12 +126,12 @@ async fn row(client: &mut Client<'_>, shared: &Shared, name: &str) -> Ending {
         0..=1 => {
             let value = shared.value();
             let rows = [vec![signed(key), value]];
-            let work = async { done(lake.append(&write, (&COLUMNS, &rows), true).await) };
+            let work = async { done(lake.append(&write, &COLUMNS, &rows, true).await) };
             client.call(name, Call::Upsert { key, value }, tag, work).await.0
         }
         2 => {
             let keys = [vec![signed(key)]];
-            let work = async { done(lake.tombstone(&write, (&COLUMNS[..1], &keys)).await) };
+            let work = async { done(lake.tombstone(&write, &COLUMNS[..1], &keys).await) };
             client.call(name, Call::Tombstone { key }, tag, work).await.0
         }
         _ => get(client, key, name).await,

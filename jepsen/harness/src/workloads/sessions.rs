@@ -83,14 +83,14 @@ async fn increment(client: &mut Client<'_>, shared: &Shared, name: &str) -> Endi
     let (mut best, mut is_acked) = (Ending::Info, false);
     for _ in 0..tries {
         let write = Write { session: Some((session, sequence)), ..client.write(name) };
-        let ending = send(client, &write, (session, sequence)).await;
+        let ending = send(client, &write, session, sequence).await;
         is_acked |= ending == Ending::Ok;
         best = best.min(ending);
         client.move_on();
     }
     if is_acked {
         if client.prng.one_in(4) {
-            misuse(client, shared, name, (session, sequence)).await;
+            misuse(client, shared, name, session, sequence).await;
         }
         // A session with a number in doubt is not used any more.
         shared.sessions.borrow_mut().insert(session, sequence);
@@ -98,17 +98,13 @@ async fn increment(client: &mut Client<'_>, shared: &Shared, name: &str) -> Endi
     best
 }
 
-async fn send(
-    client: &mut Client<'_>,
-    write: &Write<'_>,
-    (session, sequence): (u64, u64),
-) -> Ending {
+async fn send(client: &mut Client<'_>, write: &Write<'_>, session: u64, sequence: u64) -> Ending {
     let lake = client.lake();
     let rows = [vec![signed(session), signed(sequence)]];
     let call = Call::Increment { session, sequence };
     let name = write.name;
     let work = async {
-        let index = lake.append(write, (&COLUMNS, &rows), false).await?;
+        let index = lake.append(write, &COLUMNS, &rows, false).await?;
         // Completed after the run: see `complete`.
         Ok((Reply::Incremented { count: 0 }, index))
     };
@@ -116,17 +112,12 @@ async fn send(
 }
 
 /// Sends another row under a number that was acknowledged: it must not be told that this was done.
-async fn misuse(
-    client: &mut Client<'_>,
-    shared: &Shared,
-    name: &str,
-    (session, sequence): (u64, u64),
-) {
+async fn misuse(client: &mut Client<'_>, shared: &Shared, name: &str, session: u64, sequence: u64) {
     let (lake, recorder) = (client.lake(), &client.stage.recorder);
     let write = Write { session: Some((session, sequence)), ..client.write(name) };
     let begin_ns = recorder.now_ns();
     let rows = [vec![signed(session), -signed(sequence)]];
-    let told = lake.append(&write, (&COLUMNS, &rows), false).await;
+    let told = lake.append(&write, &COLUMNS, &rows, false).await;
     let (node, end_ns) = (lake.node().0, recorder.now_ns());
     let ending = if told.is_ok() { Ending::Ok } else { Ending::Fail };
     let reason = told.as_ref().err().map(|fault| fault.reason.clone());

@@ -66,12 +66,12 @@ async fn add(client: &mut Client<'_>, shared: &Shared, set: u64, name: &str) -> 
     let call = Call::Add { set, element };
     let rows = [row];
     let ending = if client.prng.one_in(3) {
-        let work = async { done(lake.append(&write, (&COLUMNS, &rows), upsert).await) };
+        let work = async { done(lake.append(&write, &COLUMNS, &rows, upsert).await) };
         client.call(name, call, Some(write.tag.clone()), work).await.0
     } else {
         // Only the writes of one actor are combined, so the log cannot name this operation.
         let write = Write { tag: "pipelined".to_owned(), ..write };
-        add_pipelined(client, shared, call, (write, &rows, upsert)).await
+        add_pipelined(client, shared, call, write, &rows, upsert).await
     };
     if ending != Ending::Fail {
         shared.candidates.borrow_mut().entry(set).or_default().push(element);
@@ -84,7 +84,9 @@ async fn add_pipelined(
     client: &mut Client<'_>,
     shared: &Shared,
     call: Call,
-    (write, rows, upsert): (Write<'_>, &[Vec<i64>], bool),
+    write: Write<'_>,
+    rows: &[Vec<i64>],
+    upsert: bool,
 ) -> Ending {
     let idle = if client.prng.one_in(2) { session(client, &shared.sessions).await } else { None };
     let write = Write { session: idle.map(|(id, last)| (id, last + 1)), ..write };
@@ -92,11 +94,11 @@ async fn add_pipelined(
     let other = pick(&mut client.prng, other);
     let (lake, other) = (client.lake(), client.lakes()[other].clone());
     let work = async {
-        let first = lake.append_pipelined(&write, (&COLUMNS, rows), upsert).await;
+        let first = lake.append_pipelined(&write, &COLUMNS, rows, upsert).await;
         if write.session.is_none() {
             return done(first);
         }
-        done(one_outcome(first, other.append_pipelined(&write, (&COLUMNS, rows), upsert).await))
+        done(one_outcome(first, other.append_pipelined(&write, &COLUMNS, rows, upsert).await))
     };
     let ending = client.call(write.name, call, None, work).await.0;
     shared.sessions.borrow_mut().extend(write.session.filter(|_| ending == Ending::Ok));
@@ -127,7 +129,7 @@ async fn delete(client: &mut Client<'_>, shared: &Shared, set: u64, name: &str) 
     let (lake, write) = (client.lake(), client.write(name));
     let keys = [vec![signed(element)]];
     let call = Call::Delete { set, element };
-    let work = async { done(lake.tombstone(&write, (&COLUMNS[..1], &keys)).await) };
+    let work = async { done(lake.tombstone(&write, &COLUMNS[..1], &keys).await) };
     client.call(name, call, Some(write.tag.clone()), work).await.0
 }
 

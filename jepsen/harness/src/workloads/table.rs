@@ -145,14 +145,14 @@ async fn change(client: &mut Client<'_>, shared: &Shared) -> Ending {
     shared.changes.borrow_mut().push(Changed { tag: write.tag.clone(), change: change.clone() });
     let begin_ns = client.stage.recorder.now_ns();
     let told = match &change {
-        Change::Append { rows } => lake.append(&write, (&COLUMNS, &lists(rows)), false).await,
-        Change::Upsert { rows } => lake.append(&write, (&COLUMNS, &lists(rows)), true).await,
+        Change::Append { rows } => lake.append(&write, &COLUMNS, &lists(rows), false).await,
+        Change::Upsert { rows } => lake.append(&write, &COLUMNS, &lists(rows), true).await,
         Change::Tombstone { ids } => {
             let keys: Vec<Vec<i64>> = ids.iter().map(|id| vec![*id]).collect();
-            lake.tombstone(&write, (&COLUMNS[..1], &keys)).await
+            lake.tombstone(&write, &COLUMNS[..1], &keys).await
         }
     };
-    note(client, begin_ns, (&told, true), Some(write.tag))
+    note(client, begin_ns, &told, true, Some(write.tag))
 }
 
 fn lists(rows: &[[i64; 3]]) -> Vec<Vec<i64>> {
@@ -186,7 +186,7 @@ pub(crate) async fn ask(client: &mut Client<'_>, shared: &Shared, is_past: bool)
         let asked = Asked { workload, node, begin_ns, end_ns, question, index, rows };
         shared.asked.borrow_mut().push(asked);
     }
-    note(client, begin_ns, (&index, false), None)
+    note(client, begin_ns, &index, false, None)
 }
 
 fn draw(client: &mut Client<'_>, shared: &Shared) -> Question {
@@ -204,7 +204,8 @@ fn draw(client: &mut Client<'_>, shared: &Shared) -> Question {
 fn note(
     client: &mut Client<'_>,
     begin_ns: u64,
-    (told, is_write): (&Result<u64, Fault>, bool),
+    told: &Result<u64, Fault>,
+    is_write: bool,
     tag: Option<String>,
 ) -> Ending {
     let recorder = &client.stage.recorder;

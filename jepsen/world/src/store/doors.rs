@@ -133,7 +133,8 @@ impl AsyncWrite for Line {
 /// Serves until `stop` says so.
 pub(super) async fn serve(
     listener: std::net::TcpListener,
-    (protocol, state): (Protocol, Arc<State>),
+    protocol: Protocol,
+    state: Arc<State>,
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<()> {
     listener.set_nonblocking(true)?;

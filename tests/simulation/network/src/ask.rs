@@ -15,8 +15,10 @@ use crate::wire::Wire;
 /// [`Error::Unavailable`] when there is none in time, or one that says nothing.
 pub async fn ask<A: Send + 'static>(
     wire: &Wire,
-    (from, to): (u64, u64),
-    (what, limit): (&'static str, Duration),
+    from: u64,
+    to: u64,
+    what: &'static str,
+    limit: Duration,
     ask: impl Fn(RaftNode) -> BoxFuture<'static, Result<A, Error>> + Clone + Send + 'static,
 ) -> Result<A, Error> {
     let link = Link { from, to, wire: wire.clone(), is_heartbeat: false };

@@ -67,7 +67,8 @@ impl PeerCalls {
     /// Runs `handle` on another node, perhaps twice. Returns `None` if no response arrives.
     async fn call<A: Send + 'static, F: Future<Output = Result<A, Error>> + Send + 'static>(
         &self,
-        (member, what): (&LeaderHint, &'static str),
+        member: &LeaderHint,
+        what: &'static str,
         handle: impl FnOnce(Arc<dyn Host>, RaftNode) -> F + Clone + Send + 'static,
     ) -> Option<Result<A, Error>> {
         let (hosts, to) = (self.hosts.clone(), member.node);
@@ -75,7 +76,7 @@ impl PeerCalls {
             let (host, handle) = (hosts.get(to), handle.clone());
             async move { Ok(handle(host.ok_or(Error::Unavailable)?, raft).await) }.boxed()
         };
-        ask(&self.wire, (self.own, to), (what, TIMEOUT), there).await.ok()
+        ask(&self.wire, self.own, to, what, TIMEOUT, there).await.ok()
     }
 
     pub async fn propose(&self, leader: &LeaderHint, entry: &Entry) -> Result<Response, Error> {
@@ -89,12 +90,12 @@ impl PeerCalls {
             })?;
             raft.propose(entry).await
         };
-        self.call((leader, "propose"), handle).await.unwrap_or(Err(Error::Ambiguous))
+        self.call(leader, "propose", handle).await.unwrap_or(Err(Error::Ambiguous))
     }
 
     pub async fn read_index(&self, leader: &LeaderHint) -> Result<LogIndex, Error> {
         let handle = |_, raft: RaftNode| async move { raft.read_index().await };
-        self.call((leader, "read-index"), handle).await.unwrap_or(Err(Error::Unavailable))
+        self.call(leader, "read-index", handle).await.unwrap_or(Err(Error::Unavailable))
     }
 
     pub async fn report(&self, leader: &LeaderHint, swept: LogIndex) -> Result<(), Error> {
@@ -103,7 +104,7 @@ impl PeerCalls {
             host.reported(own, swept);
             Ok(())
         };
-        self.call((leader, "report"), handle).await.unwrap_or(Err(Error::Unavailable))
+        self.call(leader, "report", handle).await.unwrap_or(Err(Error::Unavailable))
     }
 
     pub async fn compare(
@@ -117,7 +118,7 @@ impl PeerCalls {
             host.compared(own, checkpoint);
             Ok(host.client_doors(own, url))
         };
-        self.call((leader, "compare"), handle).await.unwrap_or(Err(Error::Unavailable))
+        self.call(leader, "compare", handle).await.unwrap_or(Err(Error::Unavailable))
     }
 
     pub async fn read_file(
@@ -136,7 +137,7 @@ impl PeerCalls {
             };
             read.await.map_err(|_unread: String| Error::Unavailable)
         };
-        self.call((member, "read-file"), handle).await.unwrap_or(Err(Error::Unavailable))
+        self.call(member, "read-file", handle).await.unwrap_or(Err(Error::Unavailable))
     }
 
     pub async fn block_hashes(
@@ -163,17 +164,17 @@ impl PeerCalls {
 
     pub async fn progress(&self, leader: &LeaderHint) -> Result<Vec<Progress>, Error> {
         let handle = |_, raft: RaftNode| async move { Ok(raft.progress().unwrap_or_default()) };
-        self.call((leader, "progress"), handle).await.unwrap_or(Err(Error::Unavailable))
+        self.call(leader, "progress", handle).await.unwrap_or(Err(Error::Unavailable))
     }
 
     pub async fn is_quarantined(&self, member: &LeaderHint, _within: Duration) -> bool {
         let handle = |_, raft: RaftNode| async move { Ok(raft.is_quarantined()) };
-        matches!(self.call((member, "quarantine"), handle).await, Some(Ok(true)))
+        matches!(self.call(member, "quarantine", handle).await, Some(Ok(true)))
     }
 
     pub async fn refuses_writes(&self, member: &LeaderHint, _within: Duration) -> bool {
         let handle = |host: Arc<dyn Host>, _| async move { Ok(host.refuses_writes()) };
-        matches!(self.call((member, "writable"), handle).await, Some(Ok(true)))
+        matches!(self.call(member, "writable", handle).await, Some(Ok(true)))
     }
 
     /// No member reports a format, so a simulated cluster stays at the one of the first release.

@@ -37,7 +37,7 @@ pub(super) fn command(doing: &Doing) -> Option<(Command, Vec<u8>)> {
             let length = 16 + number * 37 % 300 + if number.is_multiple_of(8) { 6_000 } else { 0 };
             Some(append(dataset?, doing.name, usize::try_from(length).expect("short")))
         }
-        What::Upload { parts, there, .. } => Some(upload(dataset?, doing.name, (parts, there))),
+        What::Upload { parts, there, .. } => Some(upload(dataset?, doing.name, parts, there)),
         What::Drop => Some((Command::Drop(Drop { dataset: dataset? }), Vec::new())),
         What::Read => None,
     }
@@ -58,7 +58,7 @@ fn append(dataset: DatasetKey, name: Name, length: usize) -> (Command, Vec<u8>) 
 }
 
 /// Returns the next part of an append, or the append itself when all are there.
-fn upload(dataset: DatasetKey, name: Name, (parts, there): (u32, u32)) -> (Command, Vec<u8>) {
+fn upload(dataset: DatasetKey, name: Name, parts: u32, there: u32) -> (Command, Vec<u8>) {
     let upload = UploadId(u128::from(name.0) << 64 | u128::from(name.1));
     if there < parts {
         let content = StageContent::Rows { schema_version: SCHEMA, rows: 1 };

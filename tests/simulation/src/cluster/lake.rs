@@ -271,7 +271,7 @@ impl Cluster {
         if let Some(own) = lake.own.get(&id) {
             for (node, deed) in own.deeds() {
                 let readers = [(id, machine.store.as_ref())];
-                lake.judge.judge((node, DEFAULT_BUCKET), &deed, (readers, own_oldest))?;
+                lake.judge.judge(node, DEFAULT_BUCKET, &deed, readers, own_oldest)?;
             }
         }
         let deeds = lake.common.deeds();
@@ -293,7 +293,7 @@ impl Cluster {
         let reads = lake.reads.values().filter(|(reader, _)| is_member(*reader));
         let oldest = reads.map(|(_, at)| *at).min();
         for (node, deed) in deeds {
-            lake.judge.judge((node, COMMON), &deed, (readers.iter().copied(), oldest))?;
+            lake.judge.judge(node, COMMON, &deed, readers.iter().copied(), oldest)?;
         }
         Ok(())
     }

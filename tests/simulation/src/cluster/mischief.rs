@@ -83,7 +83,7 @@ impl Cluster {
         let (id, other) = (any(), any());
         self.trace.count(self.world.now(), kind.name(), [self.faults, id, other]);
         let lasts = Duration::from_micros(prng.below(LASTS_US));
-        if self.inject(kind, (id, other), lasts, &mut prng) {
+        if self.inject(kind, id, other, lasts, &mut prng) {
             self.trace.inject(kind.name());
         }
     }
@@ -92,7 +92,8 @@ impl Cluster {
     fn inject(
         &mut self,
         kind: Mischief,
-        (id, other): (u64, u64),
+        id: u64,
+        other: u64,
         lasts: Duration,
         prng: &mut Prng,
     ) -> bool {

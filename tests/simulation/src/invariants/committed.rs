@@ -24,7 +24,8 @@ impl Committed {
     pub(super) fn note(
         &mut self,
         node: u64,
-        (index, tag): (u64, u128),
+        index: u64,
+        tag: u128,
         name: Option<Name>,
         under: u128,
     ) -> Result<bool, Violation> {

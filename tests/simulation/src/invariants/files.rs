@@ -53,7 +53,7 @@ impl Files {
         let before = self.purged.insert(node, purged);
         match (raft, before) {
             (Some(raft), Some(before)) if before < purged => {
-                readable::check(node, raft, store, (before, purged))
+                readable::check(node, raft, store, before, purged)
             }
             (Some(_) | None, _) => Ok(()),
         }
@@ -62,9 +62,11 @@ impl Files {
     /// Judges what a node did with an object of a bucket that `readers` read, the oldest of them as of an index.
     pub(crate) fn judge<'a>(
         &mut self,
-        (node, bucket): (u64, &str),
+        node: u64,
+        bucket: &str,
         deed: &Deed,
-        (readers, oldest): (impl IntoIterator<Item = (u64, &'a MemoryStore)>, Option<LogIndex>),
+        readers: impl IntoIterator<Item = (u64, &'a MemoryStore)>,
+        oldest: Option<LogIndex>,
     ) -> Result<(), Violation> {
         match deed {
             Deed::Put(key, hash) => self.alike.put(node, &in_home(key).1, *hash),
@@ -73,8 +75,8 @@ impl Files {
                 let (drawn, key) = in_home(key);
                 let home =
                     drawn.map_or_else(|| bucket.to_owned(), |drawn| format!("{bucket}/{drawn}"));
-                swept::check(node, (&home, &key), readers)?;
-                swept::check_reads(node, (&home, &key), (&self.model, oldest))
+                swept::check(node, &home, &key, readers)?;
+                swept::check_reads(node, &home, &key, &self.model, oldest)
             }
         }
     }

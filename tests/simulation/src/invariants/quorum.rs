@@ -12,7 +12,8 @@ use super::{Violation, hold};
 /// Judges an entry that was applied for the first time, and is on the disks of `holders`.
 pub(super) fn check(
     members: &Members,
-    (index, tag): (u64, u128),
+    index: u64,
+    tag: u128,
     committed: &Committed,
     holders: &BTreeSet<u64>,
 ) -> Result<(), Violation> {

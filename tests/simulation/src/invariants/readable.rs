@@ -15,7 +15,8 @@ pub(super) fn check(
     node: u64,
     raft: &RaftNode,
     store: &MemoryStore,
-    (before, purged): (u64, u64),
+    before: u64,
+    purged: u64,
 ) -> Result<(), Violation> {
     let snapshot = raft.status().snapshot.map_or(0, |last| last.0);
     let is_by_itself = purged + MARGIN <= snapshot;

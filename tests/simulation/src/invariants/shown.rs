@@ -7,7 +7,8 @@ use super::{Violation, hold};
 
 /// Judges what a node read of a dataset.
 pub(crate) fn check(
-    (node, dataset): (u64, &str),
+    node: u64,
+    dataset: &str,
     found: &BTreeSet<Placed>,
     expected: &BTreeSet<Placed>,
 ) -> Result<(), Violation> {

@@ -13,7 +13,8 @@ use super::{Violation, hold};
 /// Judges that a node deleted an object; `readers` are the nodes that read the bucket it was in.
 pub(super) fn check<'a>(
     node: u64,
-    (home, key): (&str, &Path),
+    home: &str,
+    key: &Path,
     readers: impl IntoIterator<Item = (u64, &'a MemoryStore)>,
 ) -> Result<(), Violation> {
     for (reader, store) in readers {
@@ -29,8 +30,10 @@ pub(super) fn check<'a>(
 /// Judges the same by those who read at that moment, the `oldest` of them as of an index.
 pub(super) fn check_reads(
     node: u64,
-    (home, key): (&str, &Path),
-    (model, oldest): (&Model, Option<LogIndex>),
+    home: &str,
+    key: &Path,
+    model: &Model,
+    oldest: Option<LogIndex>,
 ) -> Result<(), Violation> {
     let (Some(file), Some(oldest)) = (file_of(key), oldest) else { return Ok(()) };
     let since = model.given_up_at(file, home);

@@ -22,7 +22,8 @@ impl Load<'_> {
     pub(super) async fn load_stepwise(
         &self,
         files: &Files,
-        (table, rejects): (&v1::Dataset, Option<&v1::Dataset>),
+        table: &v1::Dataset,
+        rejects: Option<&v1::Dataset>,
         condition: Condition,
     ) -> Result<(v1::LoadResponse, Arc<OnceLock<Summary>>), Failure> {
         let rejects = match rejects {

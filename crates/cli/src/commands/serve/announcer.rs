@@ -30,11 +30,12 @@ impl Announcer {
 
     pub(super) fn announce(
         &self,
-        listen: (&str, SocketAddr),
+        scheme: &str,
+        listen: SocketAddr,
         postgres: Option<SocketAddr>,
         node: &Node,
     ) -> Result<(), Failure> {
-        let line = addresses(listen, postgres, node);
+        let line = addresses(scheme, listen, postgres, node);
         match self.write_file(line.clone()) {
             Ok(()) => {}
             Err(error) if self.private.is_some() => {
@@ -64,11 +65,7 @@ impl Announcer {
     }
 }
 
-fn addresses(
-    (scheme, listen): (&str, SocketAddr),
-    postgres: Option<SocketAddr>,
-    node: &Node,
-) -> Value {
+fn addresses(scheme: &str, listen: SocketAddr, postgres: Option<SocketAddr>, node: &Node) -> Value {
     // A browser cannot open the unspecified address.
     let reachable = match listen.ip().is_unspecified() {
         true => node.client_url(node.node_id()),

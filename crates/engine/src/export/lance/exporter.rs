@@ -250,7 +250,7 @@ impl LanceJob {
                 pass.has_run = false;
                 return Ok(());
             }
-            failing.extend(self.poll_table(exporter, (dataset, *since), pass).await);
+            failing.extend(self.poll_table(exporter, dataset, *since, pass).await);
         }
         let began_ns = exporter.cx.clock.monotonic_ns();
         self.cleanup.run(exporter).await;
@@ -268,7 +268,8 @@ impl LanceJob {
     async fn poll_table(
         &mut self,
         exporter: &LanceExporter,
-        (dataset, since): (&DatasetRecord, LogIndex),
+        dataset: &DatasetRecord,
+        since: LogIndex,
         pass: &mut Pass,
     ) -> Option<String> {
         let (key, table) = (dataset.dataset, dataset.name.to_string());
@@ -276,9 +277,9 @@ impl LanceJob {
         let repair = exporter.requests().repairs.remove(&key);
         let began_ns = exporter.cx.clock.monotonic_ns();
         if repair.is_some() || job.pacing.rests_until_ns <= began_ns {
-            let step = exporter.poll_table((dataset, since), job, repair.as_ref()).await;
+            let step = exporter.poll_table(dataset, since, job, repair.as_ref()).await;
             let has_written = step.as_ref().map(|step| *step == Step::Committed);
-            job.pacing.record(&exporter.cx, (key, BUDGET), began_ns, has_written);
+            job.pacing.record(&exporter.cx, key, BUDGET, began_ns, has_written);
             // The pause between polls does not depend on requests to a bucket.
             pass.wrote_ns += exporter.cx.clock.monotonic_ns().saturating_sub(began_ns);
             match step {

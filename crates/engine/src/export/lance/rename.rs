@@ -25,7 +25,8 @@ impl LanceExporter {
     pub(super) async fn follow_name(
         &self,
         dataset: &DatasetRecord,
-        (due_ns, every): (&mut u64, Duration),
+        due_ns: &mut u64,
+        every: Duration,
     ) -> Result<bool, Error> {
         let (clock, is_renamed) = (&self.cx.clock, self.directory.is_renamed(dataset));
         if !is_renamed && clock.monotonic_ns() < *due_ns {

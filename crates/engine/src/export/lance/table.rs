@@ -90,7 +90,8 @@ impl LanceExporter {
     /// Brings one table up to date. `repair` is a check that found problems in it.
     pub(super) async fn poll_table(
         &self,
-        (dataset, since): (&DatasetRecord, LogIndex),
+        dataset: &DatasetRecord,
+        since: LogIndex,
         job: &mut TableJob,
         repair: Option<&LanceReport>,
     ) -> Result<Step, Error> {
@@ -103,7 +104,7 @@ impl LanceExporter {
         }
         let is_shared = is_shared(self.cx.view(), &dataset.bucket);
         let every = if is_shared { LIST_SHARED_EVERY } else { LIST_OWN_EVERY };
-        if !self.follow_name(dataset, (&mut job.next_tidy_ns, every)).await? {
+        if !self.follow_name(dataset, &mut job.next_tidy_ns, every).await? {
             return Ok(Step::Writing { done: 0, total: inputs.map_or(0, |it| it.files.len()) });
         }
         let handle = self.directory.handle(dataset)?;

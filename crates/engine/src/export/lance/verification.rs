@@ -24,7 +24,7 @@ impl LanceExporter {
         let checked = async {
             let context = self.inventory.file_context(key)?;
             let (published, applied) = (self.directory.index(&dataset), || self.cx.applied());
-            let checked = verify_lance(&context, handle.as_ref(), (published, &applied), throttle);
+            let checked = verify_lance(&context, handle.as_ref(), published, &applied, throttle);
             Ok::<_, Error>(checked.await?)
         };
         let checked = Box::pin(checked).await;

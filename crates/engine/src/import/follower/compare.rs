@@ -38,7 +38,8 @@ impl Follower {
     /// Reads some columns of a table. The caller holds a lease.
     async fn scan(
         &self,
-        (table, at): (&Target, LogIndex),
+        table: &Target,
+        at: LogIndex,
         columns: &[String],
     ) -> Result<BoxStream<'static, Result<RecordBatch, Error>>, Error> {
         let (tables, query) = (
@@ -58,20 +59,21 @@ impl Follower {
     /// Compares a table at an index with the selected table of a snapshot. The caller holds a lease.
     pub(super) async fn compare(
         &self,
-        (table, at): (&Target, LogIndex),
+        table: &Target,
+        at: LogIndex,
         snapshot: &mut Snapshot,
     ) -> Result<Difference, Failure> {
         let (schema, mut sample) = (&table.schema, KeySample::default());
         let layout = Layout::new(&snapshot.description, schema)?;
         check_key(&layout, schema)?;
-        let mut batches = self.scan((table, at), &schema.key_columns).await?;
+        let mut batches = self.scan(table, at, &schema.key_columns).await?;
         while let Some(rows) = batches.try_next().await? {
             sample.add(keys_of(schema, &[rows])?);
         }
         let ranges = sample.into_ranges(layout);
         let (mut here, mut there) = (Checksums::new(&ranges), Checksums::new(&ranges));
         batches = self
-            .scan((table, at), &Vec::from_iter(schema.fields.iter().map(|it| it.name.clone())))
+            .scan(table, at, &Vec::from_iter(schema.fields.iter().map(|it| it.name.clone())))
             .await?;
         while let Some(rows) = batches.try_next().await? {
             here.add(&ranges, &self.fitted(table, &rows)?)?;
@@ -94,9 +96,9 @@ impl Follower {
         let (tables, at) = (&self.importer.executor.tables, self.cx().applied());
         let (_lease, target) = (tables.inventory.leases.take(at), self.target(table.dataset, at)?);
         let Difference { ranges, differing, .. } =
-            Box::pin(self.compare((&target, at), snapshot)).await?;
+            Box::pin(self.compare(&target, at, snapshot)).await?;
         let (mut hidden, mut bytes) = (BTreeSet::new(), 0);
-        let mut batches = self.scan((&target, at), &target.schema.key_columns).await?;
+        let mut batches = self.scan(&target, at, &target.schema.key_columns).await?;
         while let Some(rows) = batches.try_next().await? {
             for (_, key) in
                 ranges.locate(&rows)?.into_iter().filter(|(range, _)| differing.contains(range))

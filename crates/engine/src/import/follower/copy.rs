@@ -45,28 +45,26 @@ impl Follower {
         pace: &mut Pace,
     ) {
         let begun = self.now();
-        let (mut snapshot, checkpoint) = match self
-            .while_current(batch, Box::pin(self.begin_copy(batch, joined)))
-            .await
-        {
-            Ok(opened) => opened,
-            Err(failure) => {
-                let has_failed = failure.message().is_some();
-                batch.iter().for_each(|it| pace.end(it.dataset, (begun, self.now()), has_failed));
-                // Of several tables, each tries alone next, which shows whose failure it is.
-                if let [table] = batch {
-                    self.copy_failed(table, &failure).await;
+        let (mut snapshot, checkpoint) =
+            match self.while_current(batch, Box::pin(self.begin_copy(batch, joined))).await {
+                Ok(opened) => opened,
+                Err(failure) => {
+                    let has_failed = failure.message().is_some();
+                    batch.iter().for_each(|it| pace.end(it.dataset, begun, self.now(), has_failed));
+                    // Of several tables, each tries alone next, which shows whose failure it is.
+                    if let [table] = batch {
+                        self.copy_failed(table, &failure).await;
+                    }
+                    return;
                 }
-                return;
-            }
-        };
+            };
         let until = self.now() + SNAPSHOT_AGE_MAX;
         for table in batch.iter().take_while(|_| self.now() < until) {
             self.status.send_modify(|it| it.copying = Some(table.dataset));
             let copy = Box::pin(self.copy(table, &mut snapshot, &checkpoint));
             let copied = self.while_current(std::slice::from_ref(table), copy).await;
             self.status.send_modify(|it| it.copying = None);
-            pace.end(table.dataset, (begun, self.now()), copied.is_err());
+            pace.end(table.dataset, begun, self.now(), copied.is_err());
             match copied {
                 Ok(()) => self.report(Subject::Copy(table.dataset), None),
                 Err(failure) => return self.copy_failed(table, &failure).await,

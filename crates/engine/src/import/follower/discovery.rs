@@ -46,7 +46,7 @@ impl Follower {
         self.synchronize().await?;
         let (importer, caller) = (&self.importer, Caller::named(&schema.actor));
         let (tables, mut problems) = importer
-            .new_tables((&schema.name, &schema.connector), &schema.dropped, LoadMode::Append)
+            .new_tables(&schema.name, &schema.connector, &schema.dropped, LoadMode::Append)
             .await?;
         for table in tables {
             if let Err(error) =

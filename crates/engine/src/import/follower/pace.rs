@@ -40,7 +40,8 @@ impl Pace {
     pub(super) fn end(
         &mut self,
         table: DatasetKey,
-        (begun, now): (Duration, Duration),
+        begun: Duration,
+        now: Duration,
         has_failed: bool,
     ) {
         let last = self.0.get(&table).filter(|it| begun < it.not_before + BACKOFF.1);

@@ -94,7 +94,7 @@ impl Verifier<'_> {
         let message =
             failure.and_then(Failure::message).map(|it| format!("cannot verify it: {it}"));
         match failure {
-            Some(_) => self.pace.end(table, (started, self.follower.now()), message.is_some()),
+            Some(_) => self.pace.end(table, started, self.follower.now(), message.is_some()),
             None => self.pace.reset(table, self.follower.now()),
         }
         self.follower.report(Subject::Verification(table), message);
@@ -125,7 +125,7 @@ impl Verifier<'_> {
         for table in tables.take_while(|_| follower.now() < opened_at + SNAPSHOT_AGE_MAX) {
             let noticed = unconfirmed.get(&table.dataset);
             let verify =
-                Box::pin(self.verify(table, &mut snapshot, (begun, index), noticed.is_some()));
+                Box::pin(self.verify(table, &mut snapshot, begun, index, noticed.is_some()));
             let verified = follower.while_current(std::slice::from_ref(table), verify).await;
             self.end(table.dataset, started, verified.as_ref().err());
             if verified.is_err() {
@@ -169,7 +169,8 @@ impl Verifier<'_> {
         &self,
         table: &FollowedTable,
         snapshot: &mut Snapshot,
-        (begun, index): (LogIndex, LogIndex),
+        begun: LogIndex,
+        index: LogIndex,
         is_unconfirmed: bool,
     ) -> Result<(), Failure> {
         let (follower, dataset) = (self.follower, table.dataset);
@@ -181,7 +182,7 @@ impl Verifier<'_> {
             return Err(Failure::Outdated);
         }
         let (rows, differing_ranges) =
-            match follower.compare((&follower.target(dataset, index)?, index), snapshot).await {
+            match follower.compare(&follower.target(dataset, index)?, index, snapshot).await {
                 Ok(found) => (found.source_rows, found.differing.len() as u64),
                 Err(failure) => {
                     return self.pause(table, failure.pause_of(table).ok_or(failure)?).await;

@@ -257,7 +257,7 @@ impl Verifier {
         };
         let table = backend.table(context.bucket.clone(), table_name(&context.dataset));
         let checked =
-            verify_lance(context, table.as_ref(), (None, &|| index), &mut unthrottled).await?;
+            verify_lance(context, table.as_ref(), None, &|| index, &mut unthrottled).await?;
         self.lance_tables += u64::from(checked.index.is_some());
         if checked.index.is_none() && checked.findings.is_empty() {
             let notice = format!("{name}: there is no Lance table; the next startup writes it");

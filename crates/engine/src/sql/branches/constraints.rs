@@ -92,26 +92,28 @@ impl Planner<'_> {
                 settings.takes(
                     Resolution::Conflict,
                     report,
-                    ("generated columns differ", Some(column)),
+                    "generated columns differ",
+                    Some(column),
                 );
             }
         }
         let view = self.executor.cx.view();
         let (is_written, mut is_limited) =
-            (catalog::is_written_since_base(view, (&self.start, *base), main)?, false);
+            (catalog::is_written_since_base(view, &self.start, *base, main)?, false);
         for name in BTreeSet::from_iter(old.iter().chain(&ours).map(|it| &it.name)) {
             let [old, ours, theirs] =
                 [&old, &ours, &theirs].map(|all| all.iter().find(|it| it.name == *name));
             if !settings.takes(
                 resolve(Some(&old), &ours, &theirs),
                 report,
-                ("constraints differ", Some(name)),
+                "constraints differ",
+                Some(name),
             ) {
                 continue;
             }
             if is_written && ours.is_some_and(Constraint::limits_rows) {
                 let reason = "a constraint was added on the branch, and main has changed the table";
-                settings.takes(Resolution::Conflict, report, (reason, Some(name)));
+                settings.takes(Resolution::Conflict, report, reason, Some(name));
                 continue;
             }
             is_limited |= ours.is_some_and(Constraint::limits_rows);
@@ -187,7 +189,7 @@ impl Planner<'_> {
         let (old, ours) =
             (base.map(|it| &it.properties.is_key_enforced), branch.properties.is_key_enforced);
         let resolution = resolve(old, &ours, &main.properties.is_key_enforced);
-        if settings.takes(resolution, report, ("the enforcement of the key differs", None)) {
+        if settings.takes(resolution, report, "the enforcement of the key differs", None) {
             let change = Some(ColumnChange::Enforced(ours));
             self.push(Step::Reshape(Reshape { dataset: main.dataset, change }), report)?;
         }
@@ -233,7 +235,7 @@ fn check_dropped_columns(
             if !is_old && kept.iter().all(|it| it.name != *name) {
                 let reason =
                     "a column was dropped on one side, and the other's new constraint uses it";
-                settings.takes(Resolution::Conflict, report, (reason, Some(name)));
+                settings.takes(Resolution::Conflict, report, reason, Some(name));
             }
         }
     }
@@ -254,7 +256,7 @@ fn check_renamed(
         let [ours, theirs] = sides.map(|side| side.iter().any(is_renamed));
         if ours != theirs {
             let reason = "a constraint was dropped on one side and renamed on the other";
-            settings.takes(Resolution::Conflict, report, (reason, Some(&gone.name)));
+            settings.takes(Resolution::Conflict, report, reason, Some(&gone.name));
         }
     }
 }

@@ -37,7 +37,8 @@ fn set(table: DatasetKey, property: Property) -> Step {
 /// Returns the foreign keys of a table, whose properties have the names of an index on a branch.
 fn bound(
     view: &dyn View,
-    (table, properties): (DatasetKey, &Properties),
+    table: DatasetKey,
+    properties: &Properties,
     at: LogIndex,
     sources: &Sources,
 ) -> Result<BTreeMap<String, BoundForeignKey>, Error> {
@@ -84,9 +85,9 @@ impl<'a> Planner<'a> {
             let Some((table, main)) = both else { continue };
             let base = catalog::base_of(view, self.branch, *source)?;
             let base = base.map(|it| it.properties).unwrap_or_default();
-            let old = bound(&branch, (*clone, &base), self.start.index, sources)?;
-            let own = bound(&branch, (*clone, &table.properties), self.at, sources)?;
-            let other = bound(view, (*source, &main.properties), self.at, sources)?;
+            let old = bound(&branch, *clone, &base, self.start.index, sources)?;
+            let own = bound(&branch, *clone, &table.properties, self.at, sources)?;
+            let other = bound(view, *source, &main.properties, self.at, sources)?;
             for name in BTreeSet::from_iter(old.keys().chain(own.keys())) {
                 let [was, ours, theirs] =
                     [&old, &own, &other].map(|all| all.get(name).map(|it| on_main(it, sources)));
@@ -145,7 +146,7 @@ impl<'a> Planner<'a> {
         let (executor, mut read) = (self.executor, Vec::new());
         let branch = OnBranch::new(executor.cx.view(), Some(self.branch));
         let clone = DatasetKey { id: DatasetId::of(&table.name), incarnation: Incarnation::UNMADE };
-        let keys = bound(&branch, (table.dataset, &table.properties), self.at, sources)?;
+        let keys = bound(&branch, table.dataset, &table.properties, self.at, sources)?;
         for copied in &table.properties.constraints {
             let Some(key) = keys.get(&copied.name) else { continue };
             let mut report = self.take_report(table);
@@ -179,7 +180,7 @@ impl<'a> Planner<'a> {
         report: &mut Report,
     ) -> Result<Option<Constraint>, Error> {
         let both = self.merged_side(&key.from, sources)?.zip(self.merged_side(&key.to, sources)?);
-        let merged = both.and_then(|(from, to)| key.named(&from.1, (&to.0, &to.1)));
+        let merged = both.and_then(|(from, to)| key.named(&from.1, &to.0, &to.1));
         if merged.is_none() {
             let reason = "a foreign key needs a table or column that main has dropped";
             report.conflict(reason, Some(key.name.clone()));

@@ -103,7 +103,7 @@ async fn compare_branch(
     }
     let is_changed = is_replaced || !rows.is_empty();
     let mut changes = RowChanges { is_changed, ..RowChanges::default() };
-    if is_replaced && !replaces_main(comparison, (base, branch), report).await? {
+    if is_replaced && !replaces_main(comparison, base, branch, report).await? {
         return Ok(changes);
     }
     report.summary.inserted = rows.len() as u64;
@@ -119,7 +119,8 @@ async fn compare_branch(
 /// Returns whether the branch's rows have to take the place of those of the main branch.
 async fn replaces_main(
     comparison: &Comparison<'_>,
-    (base, branch): (Fingerprint, Fingerprint),
+    base: Fingerprint,
+    branch: Fingerprint,
     report: &mut Report,
 ) -> Result<bool, Error> {
     let mut main = base;

@@ -44,7 +44,7 @@ impl Planner<'_> {
         }
         for Rename { dataset, to, report, .. } in renames {
             let (step, taken) = (rename(dataset, to.clone()), "renamed to a name that main has");
-            self.take_name((&to, step), taken, &mut reports[report])?;
+            self.take_name(&to, step, taken, &mut reports[report])?;
         }
         for table in created {
             let is_replaced = |it: &Report| {
@@ -130,7 +130,7 @@ impl Planner<'_> {
         let (source, name) = (table.dataset, table.name.clone());
         let dataset = DatasetKey { id: DatasetId::of(&name), incarnation: Incarnation::UNMADE };
         let clone = Step::Catalog(CatalogChange::Clone { source, at: None, name, branch: None });
-        if self.take_name((&table.name, clone), "created on both", report)? {
+        if self.take_name(&table.name, clone, "created on both", report)? {
             self.push(Step::Catalog(CatalogChange::Materialize { dataset }), report)?;
             let settings = Settings::of_new_table(table, &self.target(source, self.at)?.schema);
             self.configure(dataset, settings, report)?;
@@ -142,7 +142,8 @@ impl Planner<'_> {
     /// step. `taken` is the reason if another table has the name.
     fn take_name(
         &mut self,
-        (name, step): (&DatasetName, Step),
+        name: &DatasetName,
+        step: Step,
         taken: &'static str,
         report: &mut Report,
     ) -> Result<bool, Error> {

@@ -104,7 +104,7 @@ impl Plan {
         let state = catalog::merge_state(view, branch, at)?;
         let clones = catalog::names(&OnBranch::new(view, Some(branch)), start.index)?;
         let sources = BTreeMap::from_iter(catalog::names(view, start.index)?);
-        let mut planner = Planner::new(executor, (branch, start), at, &state);
+        let mut planner = Planner::new(executor, branch, start, at, &state);
         let (mut created, mut tables) = (state.branch_tables.clone(), Vec::new());
         let source_of = |(name, clone): &(String, DatasetKey)| Some((*clone, *sources.get(name)?));
         let cloned = BTreeMap::from_iter(clones.iter().filter_map(source_of));
@@ -145,7 +145,8 @@ impl Plan {
 impl<'a> Planner<'a> {
     fn new(
         executor: &'a SqlExecutor,
-        (branch, start): (&'a str, BranchRecord),
+        branch: &'a str,
+        start: BranchRecord,
         at: LogIndex,
         state: &'a MergeState,
     ) -> Self {
@@ -199,15 +200,15 @@ impl<'a> Planner<'a> {
             (None, None) => Ok(Some(Report::new(pair.name, "dropped"))),
             (None, Some(main)) => self.drop_table(pair, main).await.map(Some),
             (Some(branch), None) => self.check_untouched(pair, branch).await,
-            (Some(branch), Some(main)) => self.merge_table(pair, (branch, main)).await,
+            (Some(branch), Some(main)) => self.merge_table(pair, branch, main).await,
         }
     }
 
     async fn drop_table(&mut self, pair: &Pair<'_>, main: &TableState) -> Result<Report, Error> {
         let (mut report, dataset) = (Report::new(pair.name, "dropped"), main.dataset);
-        let base = (&self.start, pair.base.as_ref());
+        let base = pair.base.as_ref();
         if pair.is_redefined(main)
-            || catalog::is_written_since_base(self.executor.cx.view(), base, main)?
+            || catalog::is_written_since_base(self.executor.cx.view(), &self.start, base, main)?
         {
             report.conflict("dropped on the branch, changed on main", None);
             return Ok(report);
@@ -231,7 +232,7 @@ impl<'a> Planner<'a> {
             || base != self.target(branch.dataset, self.at)?.schema
             || {
                 let columns = Columns::new(base.clone(), base.clone(), base.clone(), base);
-                self.compare_rows((branch.dataset, None), &columns, &mut report).await?.is_changed
+                self.compare_rows(branch.dataset, None, &columns, &mut report).await?.is_changed
             };
         report.conflict("changed on the branch, dropped on main", None);
         Ok(is_changed.then_some(report))
@@ -240,7 +241,8 @@ impl<'a> Planner<'a> {
     async fn merge_table(
         &mut self,
         pair: &Pair<'_>,
-        (branch, main): (&TableState, &TableState),
+        branch: &TableState,
+        main: &TableState,
     ) -> Result<Option<Report>, Error> {
         let (mut report, dataset) = (Report::new(branch.name.as_str(), "changed"), main.dataset);
         let (is_renamed, steps_before) = (branch.name.as_str() != pair.name, self.steps.len());
@@ -281,8 +283,8 @@ impl<'a> Planner<'a> {
         self.configure(dataset, settings, &mut report)?;
         let (definition, is_limited) = self.fence(&versions, &mut report)?;
         let merged = self.target(dataset, self.at)?;
-        let tables = (branch.dataset, Some(dataset));
-        let mut changes = self.compare_rows(tables, &columns, &mut report).await?;
+        let mut changes =
+            self.compare_rows(branch.dataset, Some(dataset), &columns, &mut report).await?;
         report.summary.change = match (is_renamed, changes.is_truncated, is_altered) {
             (true, ..) => "renamed",
             (_, true, _) => "truncated",
@@ -296,8 +298,7 @@ impl<'a> Planner<'a> {
         };
         // With another conflict, it is not known which rows the table would have.
         if passes(Box::pin(completed).await, &mut report)? && !report.has_conflict() {
-            Box::pin(self.validate(&versions, (&merged, &definition), &changes, &mut report))
-                .await?;
+            Box::pin(self.validate(&versions, &merged, &definition, &changes, &mut report)).await?;
         }
         // Any write of the main branch may need a new default, or lose a value.
         changes.keys_read.take_if(|_| is_evolved || is_limited);
@@ -337,7 +338,8 @@ impl<'a> Planner<'a> {
 
     async fn compare_rows(
         &self,
-        (branch, main): (DatasetKey, Option<DatasetKey>),
+        branch: DatasetKey,
+        main: Option<DatasetKey>,
         columns: &Columns,
         report: &mut Report,
     ) -> Result<RowChanges, Error> {
@@ -350,7 +352,7 @@ impl<'a> Planner<'a> {
             let old = old_columns(&columns.base, &columns.merged);
             has_new_defaults = defaults.iter().any(|name| old.iter().all(|it| it.1 != *name));
         }
-        let writes = Writes::of(executor, (branch, columns), (base, at))?;
+        let writes = Writes::of(executor, branch, columns, base, at)?;
         let main = changed_main;
         let comparison =
             Comparison { executor, branch, main, base, at, columns, writes, has_new_defaults };
@@ -389,7 +391,7 @@ impl<'a> Planner<'a> {
         let (cx, mut pending) = (&self.executor.cx, Pending::default());
         (pending.catalog, pending.now_ms) =
             (Arc::new(self.preview.clone()), Some(cx.clock.wall_ms()));
-        let intake = Intake::new(table, &names, (cx.view(), &pending))?;
+        let intake = Intake::new(table, &names, cx.view(), &pending)?;
         let mut incomplete = read_batches(std::mem::take(&mut changes.incomplete));
         while let Some(rows) = incomplete.try_next().await? {
             let given = rows.project(&positions).map_err(alluvium_rows::Error::from)?;

@@ -137,8 +137,10 @@ pub(super) struct Writes {
 impl Writes {
     pub(super) fn of(
         executor: &SqlExecutor,
-        (table, columns): (DatasetKey, &Columns),
-        range: (LogIndex, LogIndex),
+        table: DatasetKey,
+        columns: &Columns,
+        base: LogIndex,
+        at: LogIndex,
     ) -> Result<Self, Error> {
         let is_reserved = |field: &Field| {
             [CHANGE_COLUMN, CHANGE_INDEX_COLUMN]
@@ -147,10 +149,10 @@ impl Writes {
         };
         let are_in_feed = !columns.branch.fields.iter().any(is_reserved);
         let (view, mut writes) = (executor.cx.view(), Self { are_in_feed, ..Self::default() });
-        if catalog::counters(view, table)?.changed_at <= range.0 {
+        if catalog::counters(view, table)?.changed_at <= base {
             return Ok(writes);
         }
-        let changes = catalog::changes(view, table, range)?;
+        let changes = catalog::changes(view, table, base, at)?;
         let erasures = changes.iter().filter(|(_, change)| *change == TableChange::Erase);
         let erasures = BTreeSet::from_iter(erasures.map(|(index, _)| *index));
         for (index, change) in changes {

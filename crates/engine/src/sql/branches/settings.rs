@@ -121,7 +121,7 @@ impl Settings {
         let comment = &branch.properties.comment;
         let resolution =
             resolve(base.map(|it| &it.properties.comment), comment, &main.properties.comment);
-        if settings.takes(resolution, report, ("comments differ", None)) {
+        if settings.takes(resolution, report, "comments differ", None) {
             settings.properties.push(Property::Comment(comment.clone()));
         }
         for property in &COLUMN_PROPERTIES {
@@ -131,7 +131,7 @@ impl Settings {
         let (old, theirs) = (base.map(|it| settings_of(it.policy)), settings_of(main.policy));
         for (nth, (name, setting)) in settings_of(branch.policy).into_iter().enumerate() {
             let resolution = resolve(old.as_ref().map(|it| &it[nth].1), &setting, &theirs[nth].1);
-            if settings.takes(resolution, report, ("policies differ", Some(name))) {
+            if settings.takes(resolution, report, "policies differ", Some(name)) {
                 settings.policy.push(setting);
             }
         }
@@ -143,7 +143,8 @@ impl Settings {
         &mut self,
         resolution: Resolution,
         report: &mut Report,
-        (reason, detail): (&'static str, Option<&str>),
+        reason: &'static str,
+        detail: Option<&str>,
     ) -> bool {
         self.is_changed |= resolution != Resolution::Unchanged;
         if resolution == Resolution::Conflict {
@@ -188,18 +189,15 @@ impl Settings {
             if changed.flat_map(|(new, _)| new.0).any(|id| field_of(&columns.merged, id).is_none())
             {
                 let reason = "a column was dropped on one side, and the other's new clustering or TTL uses it";
-                self.takes(Resolution::Conflict, report, (reason, None));
+                self.takes(Resolution::Conflict, report, reason, None);
             }
         }
         let old = of(&columns.base, base);
         let (ours, theirs) =
             (of(&columns.branch, &branch.properties), of(&columns.main, &main.properties));
         for (nth, reason) in ["clustering differs", "TTLs differ"].into_iter().enumerate() {
-            if self.takes(
-                resolve(Some(&old[nth]), &ours[nth], &theirs[nth]),
-                report,
-                (reason, None),
-            ) {
+            if self.takes(resolve(Some(&old[nth]), &ours[nth], &theirs[nth]), report, reason, None)
+            {
                 self.properties.push(ours[nth].clone());
             }
         }
@@ -229,14 +227,14 @@ impl Settings {
             };
             if let (Some(field), Some(ours)) = (field_of(&columns.merged, id), ours) {
                 let resolution = resolve(old.as_ref(), &ours, &theirs.flatten());
-                if self.takes(resolution, report, (property.reason, Some(&field.name))) {
+                if self.takes(resolution, report, property.reason, Some(&field.name)) {
                     self.properties.push((property.set)(field.name.clone(), ours.cloned()));
                 }
             } else if let Some(field) = field_of(&columns.base, id)
                 && old.is_some_and(|old| Some(old) != ours.or(theirs))
             {
                 let reason = "a column was dropped on one side, and its default or comment changed";
-                self.takes(Resolution::Conflict, report, (reason, Some(&field.name)));
+                self.takes(Resolution::Conflict, report, reason, Some(&field.name));
             }
         }
     }

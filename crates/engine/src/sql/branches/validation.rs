@@ -54,7 +54,8 @@ impl Planner<'_> {
     pub(super) async fn validate(
         &self,
         versions: &Versions<'_>,
-        (table, merged): (&Target, &DatasetDefinition),
+        table: &Target,
+        merged: &DatasetDefinition,
         changes: &RowChanges,
         report: &mut Report,
     ) -> Result<(), Error> {
@@ -155,7 +156,7 @@ impl Validation<'_> {
         if let Some(rules) = &rules {
             let tables = &planner.executor.tables;
             passes(
-                Box::pin(tables.check_unique((rules, table), None, Lookup::Others)).await,
+                Box::pin(tables.check_unique(rules, table, None, Lookup::Others)).await,
                 report,
             )?;
         }

@@ -42,7 +42,7 @@ impl Transaction {
         }
         self.executor
             .tables
-            .verify(&self.table(dataset)?, vec![constraint], (self.at, &self.pending))
+            .verify(&self.table(dataset)?, vec![constraint], self.at, &self.pending)
             .await
     }
 
@@ -79,7 +79,7 @@ impl Transaction {
             // The table is empty here, so this only plans the defaults and conditions again.
             self.try_defaults(&after).await?;
             let constraints = catalog::constraints(&self.catalog(), dataset)?;
-            self.executor.tables.verify(&after, constraints, (self.at, &self.pending)).await?;
+            self.executor.tables.verify(&after, constraints, self.at, &self.pending).await?;
         }
         let keeps_keys = rows.is_none() && after.schema.has_key_of(&before.schema);
         let query = rows.unwrap_or_else(|| Scan::of_table(&table).all());

@@ -38,7 +38,8 @@ impl Transaction {
     /// A row is inserted unless one of its values is taken, also by an earlier row that is inserted.
     pub(super) async fn conflicts_on_unique(
         &mut self,
-        (target, change): (&Target, &Modification),
+        target: &Target,
+        change: &Modification,
         rows: &Spool,
     ) -> Result<Conflicts, Error> {
         check_bytes(

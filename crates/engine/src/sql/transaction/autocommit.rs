@@ -152,7 +152,7 @@ impl<'a> Request<'a> {
             }
             if let Some(update) = KeyUpdate::read(sql)
                 && let Some(changed) =
-                    Box::pin(executor.update_by_key((caller, reads), &update)).await?
+                    Box::pin(executor.update_by_key(caller, reads, &update)).await?
             {
                 return Ok(Executed::of("UPDATE", &changed));
             }
@@ -166,7 +166,7 @@ impl<'a> Request<'a> {
         }
         match analyzed.needs_transaction(caller) {
             true => Box::pin(self.run_as_transaction(analyzed, reads)).await,
-            false => Box::pin(executor.execute_change((caller, reads), analyzed)).await,
+            false => Box::pin(executor.execute_change(caller, reads, analyzed)).await,
         }
     }
 

@@ -107,7 +107,7 @@ impl Transaction {
                 Box::pin(async move {
                     let upto = this.executor.proposer.linearizable().await?;
                     if let Err(error) =
-                        this.catch_up(write, (std::mem::replace(since, upto), upto)).await
+                        this.catch_up(write, std::mem::replace(since, upto), upto).await
                     {
                         return Ok(Err(error));
                     }
@@ -138,7 +138,8 @@ impl Transaction {
     async fn catch_up(
         &mut self,
         write: &mut WriteSet,
-        (since, upto): (LogIndex, LogIndex),
+        since: LogIndex,
+        upto: LogIndex,
     ) -> Result<(), Error> {
         let tables = &self.executor.tables;
         for table in &mut write.tables {
@@ -152,7 +153,7 @@ impl Transaction {
             }
             let all = |schema: &Schema| schema.fields.iter().map(|it| it.name.clone()).collect();
             let Ok(Some((own, mut changes))) =
-                tables.changes_between(dataset, (since, upto), &all).await
+                tables.changes_between(dataset, since, upto, &all).await
             else {
                 return Err(self.conflict_now(dataset));
             };

@@ -62,7 +62,8 @@ impl Transaction {
     pub(super) fn drop_index(
         &mut self,
         name: String,
-        (table, missed): (Option<DatasetKey>, Missed),
+        table: Option<DatasetKey>,
+        missed: Missed,
         if_exists: bool,
     ) -> Result<u64, Error> {
         let created = |step: &Step| {

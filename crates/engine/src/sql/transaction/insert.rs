@@ -36,7 +36,7 @@ impl Transaction {
     ) -> Result<(), Error> {
         let (target, before) = (self.writable(name)?, Arc::clone(&self.pending));
         let (mut slices, _) =
-            self.executor.tables.with_defaults((&target, &self.seen()), rows.clone())?;
+            self.executor.tables.with_defaults(&target, &self.seen(), rows.clone())?;
         let appended = async {
             while let Some(rows) = slices.try_next().await? {
                 self.append(name, &rows)?;

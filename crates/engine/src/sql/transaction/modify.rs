@@ -80,7 +80,7 @@ impl Transaction {
     pub(super) async fn modify(&mut self, change: &Modification) -> Result<StatementOutput, Error> {
         let (target, mut seen) = (&self.writable(&change.name)?, Pending::clone(&self.seen()));
         let (dataset, is_keyed) = (target.record.dataset, !target.schema.key_columns.is_empty());
-        let proposed = Box::pin(self.without_conflicts((target, change), &mut seen)).await?;
+        let proposed = Box::pin(self.without_conflicts(target, change, &mut seen)).await?;
         let has_new_keys =
             !proposed.is_empty() || change.actions.iter().any(|it| sets_key(it, &target.schema));
         let is_enforced = target.is_key_enforced(&self.catalog())?;
@@ -114,7 +114,8 @@ impl Transaction {
     /// the rows that they conflict with.
     async fn without_conflicts(
         &mut self,
-        (target, change): (&Target, &Modification),
+        target: &Target,
+        change: &Modification,
         seen: &mut Pending,
     ) -> Result<Checked<Spool>, Error> {
         let Some(new) = &change.proposed else { return Ok(Checked::default()) };
@@ -123,7 +124,7 @@ impl Transaction {
         let Conflicts { existing, is_taken, is_new, has_repeat } = match change.arbiters.is_empty()
         {
             true => self.conflicts_on_key(target, &rows).await?,
-            false => Box::pin(self.conflicts_on_unique((target, change), &rows)).await?,
+            false => Box::pin(self.conflicts_on_unique(target, change, &rows)).await?,
         };
         if has_repeat && change.refuses_repeats {
             return Err(StatementFault::ChangedTwice { table: change.name.clone() }.into());
@@ -143,13 +144,13 @@ impl Transaction {
                 Box::pin(self.evaluate(run, seen, run.change.is_row_by_row)).await?;
             if is_keyed && keys.set_bytes <= run.key_budget {
                 let found = Box::pin(self.remove_by_key(run, old, &keys)).await?;
-                return self.add_changed(run, (rows, &keys), &found).await;
+                return self.add_changed(run, rows, &keys, &found).await;
             }
             if !run.change.is_row_by_row {
                 let mut rewrite = self.begin_rewrite(target, run.is_final).await?;
                 let parts = rewrite.parts.clone();
-                let found = self.remove_rows(&mut rewrite, &parts, (old, Matching::Rows)).await?;
-                return self.add_changed(run, (rows, &keys), &found).await;
+                let found = self.remove_rows(&mut rewrite, &parts, old, Matching::Rows).await?;
+                return self.add_changed(run, rows, &keys, &found).await;
             }
         }
         // Part by part, statistics skip the files without a match.
@@ -157,9 +158,8 @@ impl Transaction {
         for part in rewrite.parts.clone() {
             let only = Arc::new(seen.restricted(target.record.dataset, part.clone()));
             let Matches { old, keys, rows } = Box::pin(self.evaluate(run, &only, false)).await?;
-            let found =
-                self.remove_rows(&mut rewrite, &[part], (old, Matching::RowsOfPart)).await?;
-            self.add_changed(run, (rows, &keys), &found).await?;
+            let found = self.remove_rows(&mut rewrite, &[part], old, Matching::RowsOfPart).await?;
+            self.add_changed(run, rows, &keys, &found).await?;
         }
         Ok(())
     }
@@ -186,7 +186,7 @@ impl Transaction {
             let parts = change.split(&batch, target.schema.fields.len());
             for (nth, part) in parts.map_err(alluvium_rows::Error::from)?.into_iter().enumerate() {
                 if 0 < part.num_rows() {
-                    Box::pin(self.take(run, (&mut matches, nth), &steps[nth], part)).await?;
+                    Box::pin(self.take(run, &mut matches, nth, &steps[nth], part)).await?;
                 }
             }
             self.executor.tables.spill(&mut matches.old).await?;
@@ -206,12 +206,13 @@ impl Transaction {
     async fn take(
         &self,
         &Run { target, change, .. }: &Run<'_>,
-        (matches, nth): (&mut Matches, usize),
+        matches: &mut Matches,
+        nth: usize,
         ActionStep { action, intake, check, mode }: &ActionStep<'_>,
         batch: RecordBatch,
     ) -> Result<(), Error> {
         let (schema, tables) = (&target.schema, &self.executor.tables);
-        let (batch, captured) = Captured::split(batch, (target, change));
+        let (batch, captured) = Captured::split(batch, target, change);
         let kept = if let Some(intake) = intake {
             check.stream(intake.complete(tables, batch))
         } else {
@@ -227,7 +228,7 @@ impl Transaction {
                 false => stream::iter(shown).boxed(),
             }
         };
-        self.keep(&mut matches.rows[nth], kept, (&captured, mode)).await
+        self.keep(&mut matches.rows[nth], kept, &captured, mode).await
     }
 
     /// Keeps the rows that an action adds or returns for one batch.
@@ -235,7 +236,8 @@ impl Transaction {
         &self,
         rows: &mut ActionRows,
         mut slices: CheckedBatches,
-        (captured, mode): (&Captured<'_>, &SqlMode),
+        captured: &Captured<'_>,
+        mode: &SqlMode,
     ) -> Result<(), Error> {
         let (tables, mut first) = (&self.executor.tables, 0);
         while let Some(slice) = slices.try_next().await? {
@@ -283,7 +285,8 @@ impl Transaction {
     async fn add_changed(
         &mut self,
         run: &mut Run<'_>,
-        (rows, keys): (Vec<ActionRows>, &KeyList),
+        rows: Vec<ActionRows>,
+        keys: &KeyList,
         found: &BooleanBuffer,
     ) -> Result<(), Error> {
         let Run { target, change, .. } = *run;
@@ -328,7 +331,8 @@ impl<'a> Captured<'a> {
     /// Takes them from the result of an action.
     fn split(
         mut result: RecordBatch,
-        (target, change): (&Target, &'a Modification),
+        target: &Target,
+        change: &'a Modification,
     ) -> (RecordBatch, Self) {
         let schema = change.returning.as_ref().map(|it| &it.table.columns.schema);
         let schema = schema.filter(|it| target.schema.fields.len() < it.fields.len());

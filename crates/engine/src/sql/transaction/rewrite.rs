@@ -135,9 +135,7 @@ impl Transaction {
         self.depend_on_keys(target.record.dataset, keys).await?;
         let mut rewrite = self.begin_rewrite(target, true).await?;
         let parts = rewrite.parts.clone();
-        self.remove_rows(&mut rewrite, &parts, (keys.hashes.clone(), Matching::Keys))
-            .await
-            .map(drop)
+        self.remove_rows(&mut rewrite, &parts, keys.hashes.clone(), Matching::Keys).await.map(drop)
     }
 
     pub(super) async fn begin_rewrite<'a>(
@@ -195,7 +193,8 @@ impl Transaction {
         &mut self,
         rewrite: &mut Rewrite<'_>,
         parts: &[Part],
-        (wanted, by): (Hashes, Matching),
+        wanted: Hashes,
+        by: Matching,
     ) -> Result<BooleanBuffer, Error> {
         let count = wanted.len();
         let is_whole = by == Matching::RowsOfPart
@@ -212,7 +211,7 @@ impl Transaction {
         let (mut join, mut searched) = (HashJoin::new(wanted), Vec::new());
         for part in parts {
             searched.push(match 0 < count || rewrite.copies_all {
-                true => Box::pin(self.search(rewrite, (part, by), &mut join)).await?,
+                true => Box::pin(self.search(rewrite, part, by, &mut join)).await?,
                 false => Searched::default(),
             });
         }
@@ -229,7 +228,7 @@ impl Transaction {
                 self.add(rewrite.target, Checked::stored(own), rewrite.is_final).await?;
             } else if is_changed || rewrite.copies_all {
                 self.remove_part(rewrite, part).await?;
-                Box::pin(self.copy(rewrite, (part, by), searched, &kept)).await?;
+                Box::pin(self.copy(rewrite, part, by, searched, &kept)).await?;
             }
         }
         Ok(found)
@@ -250,7 +249,8 @@ impl Transaction {
     async fn search(
         &mut self,
         rewrite: &Rewrite<'_>,
-        (part, by): (&Part, Matching),
+        part: &Part,
+        by: Matching,
         join: &mut HashJoin,
     ) -> Result<Searched, Error> {
         let mut searched = Searched {
@@ -278,7 +278,8 @@ impl Transaction {
     async fn copy(
         &mut self,
         rewrite: &Rewrite<'_>,
-        (part, by): (&Part, Matching),
+        part: &Part,
+        by: Matching,
         searched: Searched,
         kept: &BooleanBuffer,
     ) -> Result<(), Error> {

@@ -56,7 +56,8 @@ impl Transaction {
         for (dataset, rules) in std::mem::take(&mut self.admitted) {
             let (target, seen) = (self.table(dataset)?, Some((self.at, &self.pending)));
             Box::pin(self.executor.tables.check_unique(
-                (&rules, &target),
+                &rules,
+                &target,
                 seen,
                 Lookup::WithAdmitted,
             ))
@@ -77,7 +78,7 @@ impl Transaction {
         }
         target.check_distinct(keys).await?;
         self.advance(0, false).await?;
-        self.executor.tables.check_absent(target, keys, (self.at, others)).await?;
+        self.executor.tables.check_absent(target, keys, self.at, others).await?;
         match self.depend_on_keys(target.record.dataset, keys).await {
             Err(error) => {
                 Err(self.as_duplicate(error, target, keys.few().unwrap_or_default()).await)
@@ -139,9 +140,7 @@ impl Transaction {
         self.admit_to(&mut rules, &target, rows).await?;
         let at = tables.proposer.linearizable().await?;
         let _lease = tables.inventory.leases.take(at);
-        tables
-            .check_unique((&rules, &target), Some((at, &self.pending)), Lookup::WithAdmitted)
-            .await
+        tables.check_unique(&rules, &target, Some((at, &self.pending)), Lookup::WithAdmitted).await
     }
 
     /// If the lookup fails, the conflict stands.
@@ -156,7 +155,7 @@ impl Transaction {
         let tables = &self.executor.tables;
         let Ok(at) = tables.proposer.linearizable().await else { return error };
         let _lease = tables.inventory.leases.take(at);
-        match tables.check_absent(target, &keys, (at, &Pending::default())).await {
+        match tables.check_absent(target, &keys, at, &Pending::default()).await {
             Err(duplicate @ Error::Statement(StatementFault::DuplicateKey { .. })) => duplicate,
             Ok(()) | Err(_) => error,
         }

@@ -275,7 +275,7 @@ impl Loader {
         for (id, sequence) in sequences {
             let calls = |default: &String| SequenceId::all_in(default).any(|called| called == id);
             let column = callers.iter().find(|(_, default)| calls(default)).map(|it| it.0.clone());
-            self.restore_sequence((id, sequence), column)?;
+            self.restore_sequence(id, sequence, column)?;
         }
         Ok(())
     }
@@ -292,7 +292,8 @@ impl Loader {
     /// A sequence that the cluster still has is shared, as with a clone, and never set back.
     fn restore_sequence(
         &mut self,
-        (id, old): (SequenceId, SequenceRecord),
+        id: SequenceId,
+        old: SequenceRecord,
         column: Option<String>,
     ) -> Result<(), Error> {
         let view = self.appender.tables.cx.view();

@@ -197,12 +197,8 @@ impl Tables {
                 declared_types: rules.declared_types.clone(),
             };
             pending.bind(CHECKED_TABLE, columns, at, rows.iter().cloned().collect());
-            Box::pin(self.check_rows(
-                (table, CHECKED_TABLE),
-                &rules.checks,
-                (at, Arc::new(pending)),
-            ))
-            .await?;
+            Box::pin(self.check_rows(table, CHECKED_TABLE, &rules.checks, at, Arc::new(pending)))
+                .await?;
         }
         for Unique { encoding, values, few } in &mut rules.uniques {
             for batch in rows {
@@ -221,9 +217,11 @@ impl Tables {
     /// `name` is that of the table with the rows. Conditions are evaluated in UTC.
     async fn check_rows(
         &self,
-        (table, name): (&Target, &str),
+        table: &Target,
+        name: &str,
         checks: &[Constraint],
-        (at, mut pending): (LogIndex, Arc<Pending>),
+        at: LogIndex,
+        mut pending: Arc<Pending>,
     ) -> Result<(), Error> {
         Arc::make_mut(&mut pending).zone = None;
         Arc::make_mut(&mut pending).style = alluvium_query::TextStyle::default();
@@ -277,7 +275,8 @@ impl Tables {
     /// `seen`, that has no rows. The caller holds a lease on the index.
     pub(crate) async fn check_unique(
         &self,
-        (rules, table): (&Rules, &Target),
+        rules: &Rules,
+        table: &Target,
         seen: Option<(LogIndex, &Arc<Pending>)>,
         lookup: Lookup,
     ) -> Result<(), Error> {
@@ -286,12 +285,12 @@ impl Tables {
         {
             let mut all =
                 if lookup == Lookup::Others { values.clone() } else { KeyList::default() };
-            if let Some(seen) = seen {
+            if let Some((at, pending)) = seen {
                 let (scan, wanted) = (
                     scan_of(table).among(&encoding.columns[0], few),
                     HashJoin::new(values.hashes.clone()),
                 );
-                self.add_values(&mut all, (encoding, scan), seen, |value| {
+                self.add_values(&mut all, encoding, scan, request_at(at, pending), |value| {
                     wanted.may_want(xxh3_128(value))
                 })
                 .await?;
@@ -304,12 +303,13 @@ impl Tables {
     async fn add_values(
         &self,
         all: &mut KeyList,
-        (encoding, scan): (&UniqueValues, Scan),
-        (at, pending): (LogIndex, &Arc<Pending>),
+        encoding: &UniqueValues,
+        scan: Scan,
+        request: QueryRequest,
         is_wanted: impl Fn(&Vec<u8>) -> bool,
     ) -> Result<(), Error> {
+        let at = request.at;
         let failed = |error| Error::from(error).overtaken_at(at);
-        let request = QueryRequest { pending: Arc::clone(pending), ..QueryRequest::at(at) };
         let mut rows = Box::pin(self.query.run(scan.columns(&encoding.columns), request))
             .await
             .map_err(failed)?;
@@ -326,20 +326,29 @@ impl Tables {
         &self,
         table: &Target,
         constraints: Vec<Constraint>,
-        (at, pending): (LogIndex, &Arc<Pending>),
+        at: LogIndex,
+        pending: &Arc<Pending>,
     ) -> Result<(), Error> {
         let Rules { checks, uniques, .. } = Rules::new(constraints, &table.schema)?;
         if !checks.is_empty() {
             let checked = self.check_rows(
-                (table, table.record.name.as_str()),
+                table,
+                table.record.name.as_str(),
                 &checks,
-                (at, Arc::clone(pending)),
+                at,
+                Arc::clone(pending),
             );
             checked.await.map_err(|error| error.overtaken_at(at))?;
         }
         for Unique { encoding, mut values, .. } in uniques {
-            self.add_values(&mut values, (&encoding, scan_of(table)), (at, pending), |_| true)
-                .await?;
+            self.add_values(
+                &mut values,
+                &encoding,
+                scan_of(table),
+                request_at(at, pending),
+                |_| true,
+            )
+            .await?;
             encoding.check_distinct(table, &values).await?;
         }
         Ok(())
@@ -378,4 +387,8 @@ fn scan_of(table: &Target) -> Scan {
         true => Scan::of_table(table.record.name.as_str()),
         false => Scan::of_key(table.record.dataset),
     }
+}
+
+fn request_at(at: LogIndex, pending: &Arc<Pending>) -> QueryRequest {
+    QueryRequest { pending: Arc::clone(pending), ..QueryRequest::at(at) }
 }

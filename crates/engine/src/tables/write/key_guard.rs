@@ -61,6 +61,6 @@ impl Tables {
             let (tombstone, key) = (tombstone.clone(), Schema { fields, ..schema });
             entry.command = RowWrite::TombstoneOfKey { tombstone, schema_version, key };
         }
-        self.propose_validated((caller, reads), write, &entry).await
+        self.propose_validated(caller, reads, write, &entry).await
     }
 }

@@ -197,7 +197,7 @@ impl Tables {
             for table in &write.tables {
                 table.check_unique(self, reads).await?;
             }
-            self.propose_validated((caller, reads), write, &entry).await
+            self.propose_validated(caller, reads, write, &entry).await
         })
     }
 
@@ -224,7 +224,7 @@ impl Tables {
         self.retry(caller, state, |(tables, caller, write, entry, expected), reads| {
             Box::pin(async move {
                 reads.tables.clone_from(&expected.tables);
-                match tables.propose_if_absent((caller, reads), write, entry).await {
+                match tables.propose_if_absent(caller, reads, write, entry).await {
                     // Another write has created a table first, which no further attempt changes.
                     taken @ Err(Error::Rejected(Rejection::ExpectedIndex {
                         expected: LogIndex(0),
@@ -239,7 +239,8 @@ impl Tables {
 
     async fn propose_if_absent(
         &self,
-        (caller, reads): (&Caller, &mut ReadSet),
+        caller: &Caller,
+        reads: &mut ReadSet,
         write: &mut WriteSet,
         entry: &Entry,
     ) -> Result<LogIndex, Error> {
@@ -263,10 +264,10 @@ impl Tables {
             let record = record.ok_or_else(|| {
                 self.proposer.name_dropped(Error::Rejected(Rejection::DatasetNotFound { dataset }))
             })?;
-            self.check_absent(&Target { record, schema }, keys, (reads.at, &Pending::default()))
+            self.check_absent(&Target { record, schema }, keys, reads.at, &Pending::default())
                 .await?;
             reads.add_keys(self, dataset, keys).await?;
         }
-        self.propose_validated((caller, reads), write, entry).await
+        self.propose_validated(caller, reads, write, entry).await
     }
 }

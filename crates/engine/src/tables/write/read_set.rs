@@ -91,8 +91,7 @@ impl ReadSet {
         }
         let few = keys.few();
         let own = few.as_ref().map(|keys| KeySet::of(dataset, keys));
-        if let Overlap::Certain(actual) =
-            overlap(tables.cx.view(), (dataset, own.as_ref()), self.at)?
+        if let Overlap::Certain(actual) = overlap(tables.cx.view(), dataset, own.as_ref(), self.at)?
         {
             return Err(self.conflict_in(&tables.cx, dataset, actual));
         }
@@ -161,7 +160,8 @@ pub(super) enum Overlap {
 /// Without a set of keys, any change of the table is a possible overlap.
 pub(super) fn overlap(
     view: &dyn View,
-    (dataset, keys): (DatasetKey, Option<&KeySet>),
+    dataset: DatasetKey,
+    keys: Option<&KeySet>,
     since: LogIndex,
 ) -> Result<Overlap, Error> {
     let Some(keys) = keys else {

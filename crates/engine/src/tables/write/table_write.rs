@@ -172,7 +172,7 @@ impl TableWrite {
             ChangedRows { hidden, rows: Default::default(), ..self.changes.clone() };
         let seen = Arc::new(seen);
         let seen = (!self.changes.is_all && !is_new(dataset)).then_some((reads.at, &seen));
-        Box::pin(tables.check_unique((rules, &self.target), seen, Lookup::Others)).await?;
+        Box::pin(tables.check_unique(rules, &self.target, seen, Lookup::Others)).await?;
         for values in rules.values().filter(|_| seen.is_some()) {
             reads.add_keys(tables, dataset, values).await?;
         }

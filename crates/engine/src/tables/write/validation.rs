@@ -60,7 +60,7 @@ impl Tables {
         let restarts = reads.can_restart && keys.hashes.len() <= WRITTEN_KEYS_MAX;
         let mut since = keys.checked;
         for _ in 0..READS_MAX {
-            let actual = match overlap(cx.view(), (dataset, keys.named.as_ref()), since)? {
+            let actual = match overlap(cx.view(), dataset, keys.named.as_ref(), since)? {
                 Overlap::NoneUntil(index) => return Ok(index),
                 Overlap::Possible(actual) if !restarts => actual,
                 Overlap::Possible(actual) | Overlap::Certain(actual) => {
@@ -71,7 +71,7 @@ impl Tables {
             let upto = cx.applied();
             // If the changes cannot be read, the conflict stands.
             if !matches!(
-                Box::pin(self.has_changed((dataset, &keys.hashes), (since, upto))).await,
+                Box::pin(self.has_changed(dataset, &keys.hashes, since, upto)).await,
                 Ok(false)
             ) {
                 return Err(reads.conflict_in(cx, dataset, actual));
@@ -85,8 +85,10 @@ impl Tables {
     /// table.
     async fn has_changed(
         &self,
-        (dataset, keys): (DatasetKey, &Hashes),
-        (since, upto): (LogIndex, LogIndex),
+        dataset: DatasetKey,
+        keys: &Hashes,
+        since: LogIndex,
+        upto: LogIndex,
     ) -> Result<bool, Error> {
         let _lease = self.inventory.leases.take(upto);
         let constraints = catalog::constraints(self.cx.view(), dataset)?;
@@ -95,7 +97,7 @@ impl Tables {
             Vec::from_iter(BTreeSet::from_iter(unique.chain(&schema.key_columns).cloned()))
         };
         let Some((schema, mut changes)) =
-            self.changes_between(dataset, (since, upto), &columns).await?
+            self.changes_between(dataset, since, upto, &columns).await?
         else {
             return Ok(true);
         };
@@ -121,7 +123,8 @@ impl Tables {
     pub(crate) async fn changes_between(
         &self,
         dataset: DatasetKey,
-        (since, upto): (LogIndex, LogIndex),
+        since: LogIndex,
+        upto: LogIndex,
         columns: &(dyn Fn(&Schema) -> Vec<String> + Sync),
     ) -> Result<Option<(Schema, BoxStream<'static, Result<RecordBatch, Error>>)>, Error> {
         let view = self.cx.view();
@@ -176,7 +179,8 @@ impl Tables {
     /// a list of steps, at most its own table is among [`Self::guarded_tables`].
     pub(super) async fn propose_validated(
         &self,
-        (caller, reads): (&Caller, &mut ReadSet),
+        caller: &Caller,
+        reads: &mut ReadSet,
         write: &mut WriteSet,
         entry: &Entry,
     ) -> Result<LogIndex, Error> {

@@ -1,7 +1,7 @@
 //! The SCRAM-SHA-256 exchange.
 
 use alluvium_engine::Scram;
-use alluvium_engine::internals::{begin_with_nonce, new_scram};
+use alluvium_engine::internals::{Salt, begin_with_nonce, new_scram};
 use alluvium_types::Secret;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -31,7 +31,7 @@ fn exchange() -> Scram {
     );
     let other = of("other", &"17".repeat(32), &"18".repeat(32));
     let (user, salt) = ("user".parse().expect("legal"), salt.try_into().expect("16 bytes"));
-    new_scram(user, (salt, 4_096), vec![other, pencil])
+    new_scram(user, Salt::new(salt, 4_096), vec![other, pencil])
 }
 
 #[test]

@@ -1,14 +1,14 @@
 //! Secrets, tokens, salts and the sign-in cache.
 
 use alluvium_engine::internals::{
-    REMEMBERED_MAX, SignInCache, WAITING_MAX, check, hex, keys_of, salt_of,
+    REMEMBERED_MAX, Salt, SignInCache, WAITING_MAX, check, hex, keys_of, salt_of,
 };
 use alluvium_engine::{Error, draw_secret, token_of, token_parts};
 use alluvium_types::{Secret, UserName};
 
 #[tokio::test]
 async fn a_flood_of_guesses_keeps_nobody_out_who_was_let_in_before() {
-    let (sign_ins, salt) = (SignInCache::default(), ([1; 16], 1));
+    let (sign_ins, salt) = (SignInCache::default(), Salt::new([1; 16], 1));
     let (stored_key, server_key) = keys_of("the-right-secret", salt);
     let kept = [Secret { name: "a".parse().expect("legal"), stored_key, server_key }];
     let proved = async |secret: &str| sign_ins.proved(secret, salt, &kept).await;
@@ -30,7 +30,7 @@ fn a_secret_has_the_keys_that_postgres_has_for_it() {
         0x5b, 0x6d, 0x99, 0x68, 0x9d, 0x12, 0x35, 0x8e, 0xec, 0xa0, 0x4b, 0x14, 0x12, 0x36, 0xfa,
         0x81,
     ];
-    let (stored_key, server_key) = keys_of("pencil", (salt, 4_096));
+    let (stored_key, server_key) = keys_of("pencil", Salt::new(salt, 4_096));
     assert_eq!(
         hex(&stored_key),
         "586e5df283e6dceb5c3e791d8b8528ec191e664045ce971792e2e6b5bb13e2a6",

@@ -13,20 +13,20 @@ fn a_move_goes_on_with_its_copies_for_half_a_day_and_then_gets_another_home() {
     let (moves, key) = (PendingMoves::default(), Path::from("x"));
     let numbers = std::cell::RefCell::new(1..);
     let number = || numbers.borrow_mut().next().expect("endless");
-    let begin = |now_ms| moves.begin((T, "lake"), now_ms, number()).expect("nothing is deleted");
+    let begin = |now_ms| moves.begin(T, "lake", now_ms, number()).expect("nothing is deleted");
     let first = begin(5);
-    moves.record_copy((T, "lake"), (FileId(1), &key), 9);
+    moves.record_copy(T, "lake", FileId(1), &key, 9);
     let again = begin(9 + RESUMED_MS_MAX - 1);
     assert_eq!((&again.home, again.files.len()), (&first.home, 1));
     let late = begin(9 + RESUMED_MS_MAX);
     assert_eq!((late.home == first.home, late.files.len()), (false, 0));
-    moves.propose((T, "lake"), first.number, true);
+    moves.propose(T, "lake", first.number, true);
     assert_eq!(begin(9).home, late.home, "it is of another try");
-    moves.propose((T, "lake"), late.number, true);
+    moves.propose(T, "lake", late.number, true);
     let last = begin(9);
     assert_ne!(last.home, late.home, "the dataset may be there by now");
-    moves.propose((T, "lake"), last.number, true);
-    moves.propose((T, "lake"), last.number, false);
+    moves.propose(T, "lake", last.number, true);
+    moves.propose(T, "lake", last.number, false);
     assert_eq!(begin(9).home, last.home, "it was refused");
     moves.end(T, "lake");
     assert_ne!(begin(9).home, last.home, "it moves there again");
@@ -34,28 +34,28 @@ fn a_move_goes_on_with_its_copies_for_half_a_day_and_then_gets_another_home() {
 
 #[test]
 fn copies_in_a_former_bucket_of_the_same_name_are_forgotten() {
-    let (moves, place) = (PendingMoves::default(), (T, "lake"));
-    moves.begin(place, 5, 1).expect("begins");
-    assert!(moves.confirm_address(place, "file:///old"));
-    moves.record_copy(place, (FileId(1), &Path::from("x")), 6);
-    assert!(moves.confirm_address(place, "file:///old"));
-    assert!(!moves.confirm_address(place, "file:///new"));
-    assert_eq!(moves.begin(place, 7, 2).expect("begins").files.len(), 0);
+    let moves = PendingMoves::default();
+    moves.begin(T, "lake", 5, 1).expect("begins");
+    assert!(moves.confirm_address(T, "lake", "file:///old"));
+    moves.record_copy(T, "lake", FileId(1), &Path::from("x"), 6);
+    assert!(moves.confirm_address(T, "lake", "file:///old"));
+    assert!(!moves.confirm_address(T, "lake", "file:///new"));
+    assert_eq!(moves.begin(T, "lake", 7, 2).expect("begins").files.len(), 0);
 }
 
 #[test]
 fn leftovers_here_are_not_deleted_while_a_move_makes_them_and_no_move_begins_meanwhile() {
     let moves = PendingMoves::default();
-    assert_eq!(moves.begin((T, DEFAULT_BUCKET), 5, 1).expect("begins").home, DEFAULT_BUCKET);
+    assert_eq!(moves.begin(T, DEFAULT_BUCKET, 5, 1).expect("begins").home, DEFAULT_BUCKET);
     assert!(!moves.begin_emptying(T, 6));
-    let number = moves.begin((T, DEFAULT_BUCKET), 5, 1).expect("goes on").number;
-    moves.propose((T, DEFAULT_BUCKET), number, true);
+    let number = moves.begin(T, DEFAULT_BUCKET, 5, 1).expect("goes on").number;
+    moves.propose(T, DEFAULT_BUCKET, number, true);
     assert!(!moves.begin_emptying(T, 6), "the entry may be on its way");
     assert!(moves.begin_emptying(T, 5 + RESUMED_MS_MAX));
-    assert!(moves.begin((T, DEFAULT_BUCKET), 7, 2).is_none());
+    assert!(moves.begin(T, DEFAULT_BUCKET, 7, 2).is_none());
     let mut waiting = Box::pin(moves.await_not_emptying(T));
     assert!((&mut waiting).now_or_never().is_none());
     moves.end_emptying();
     assert!(waiting.now_or_never().is_some());
-    assert!(moves.begin((T, DEFAULT_BUCKET), 7, 2).is_some());
+    assert!(moves.begin(T, DEFAULT_BUCKET, 7, 2).is_some());
 }

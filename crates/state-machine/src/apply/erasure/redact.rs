@@ -27,10 +27,10 @@ pub(super) fn page(
         if after == LogIndex(0) {
             clear_statistics(draft, table)?;
         }
-        let page = catalog::tombstone_page(draft.view(), table, (after, id))?;
+        let page = catalog::tombstone_page(draft.view(), table, after, id)?;
         let last = page.last().map(|(index, ..)| *index);
         match &erased {
-            Some(erased) => redact_by_version(draft, record, page, (id, erased))?,
+            Some(erased) => redact_by_version(draft, record, page, id, erased)?,
             None => page.into_iter().try_for_each(|(_, stored, block)| {
                 remove_keys(draft, stored, &block, |key| keys.contains(key))
             })?,
@@ -54,7 +54,8 @@ fn redact_by_version(
     draft: &mut Draft<'_>,
     table: &DatasetRecord,
     page: Vec<(LogIndex, Key, KeyBlock)>,
-    (id, erased): (LogIndex, &ErasedKeys),
+    id: LogIndex,
+    erased: &ErasedKeys,
 ) -> Result<(), Stop> {
     if page.is_empty() {
         return Ok(());

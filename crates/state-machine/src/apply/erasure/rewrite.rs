@@ -20,7 +20,9 @@ fn total(rows: &[(LogIndex, u64)]) -> u64 {
 pub(super) fn plan(
     draft: &mut Draft<'_>,
     erasure: LogIndex,
-    (dataset, file, generation): (DatasetKey, FileId, u32),
+    dataset: DatasetKey,
+    file: FileId,
+    generation: u32,
     rows: &[(LogIndex, u64)],
 ) -> Result<Outcome, Stop> {
     let table = draft.stored_dataset(dataset)?;
@@ -38,7 +40,7 @@ pub(super) fn plan(
     let (owner, bucket, blake3) =
         (input.owner(dataset), table.bucket.clone(), attested.digest.blake3);
     let erased = ErasedFile { owner, file, generation, bucket, blake3, rows: total(rows) };
-    draft.put(Table::ErasurePart, Key::erased_file(erasure, (owner, file), generation), &erased)?;
+    draft.put(Table::ErasurePart, Key::erased_file(erasure, owner, file, generation), &erased)?;
     let output = FileRecord {
         file: FileId(draft.index.0),
         generation: input.next_generation(),

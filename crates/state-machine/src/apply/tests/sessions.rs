@@ -271,7 +271,8 @@ fn a_busy_session_moves_among_the_idle_ones_once_a_second() {
 fn by_predicate(
     machine: &mut Machine,
     session: SessionId,
-    (dataset, keys): (DatasetKey, &[i64]),
+    dataset: DatasetKey,
+    keys: &[i64],
     expected_index: Option<LogIndex>,
 ) -> Response {
     let predicate = Some("value > 3".to_owned());
@@ -288,11 +289,11 @@ fn museum_m40_a_predicate_that_is_resolved_again_is_the_same_command() {
     let mut machine = Machine::new();
     let session = machine.open_session(0);
     let dataset = machine.register("a");
-    let first = by_predicate(&mut machine, session, (dataset, &[1, 2]), None);
+    let first = by_predicate(&mut machine, session, dataset, &[1, 2], None);
     assert!(matches!(first.outcome, Outcome::Tombstoned { keys: 2 }), "{:?}", first.outcome);
     let digest = machine.digest();
     // The rows are hidden already, so the second resolution finds another one.
-    assert_eq!(by_predicate(&mut machine, session, (dataset, &[9]), None), first);
+    assert_eq!(by_predicate(&mut machine, session, dataset, &[9], None), first);
     assert_eq!(machine.digest(), digest);
 }
 
@@ -302,8 +303,8 @@ fn a_predicate_that_was_resolved_too_early_may_be_resolved_again_under_its_numbe
     let session = machine.open_session(0);
     let dataset = machine.register("a");
     let early = Some(LogIndex(1));
-    let refused = by_predicate(&mut machine, session, (dataset, &[1]), early).outcome;
+    let refused = by_predicate(&mut machine, session, dataset, &[1], early).outcome;
     assert!(matches!(refused, Outcome::Rejected(Rejection::ExpectedIndex { .. })), "{refused:?}");
-    let again = by_predicate(&mut machine, session, (dataset, &[1, 2]), None).outcome;
+    let again = by_predicate(&mut machine, session, dataset, &[1, 2], None).outcome;
     assert!(matches!(again, Outcome::Tombstoned { keys: 2 }), "{again:?}");
 }

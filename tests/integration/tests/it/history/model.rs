@@ -127,7 +127,7 @@ impl Model {
         );
         match (self.prng.below(20), self.tables[branch].contains_key(name)) {
             (0 | 1, _) => self.change_branch().await,
-            (_, false) => self.create(&node, (branch, name)).await,
+            (_, false) => self.create(&node, branch, name).await,
             (2, true) => {
                 let (table, purges) = (
                     self.tables.get_mut(branch).and_then(|it| it.remove(name)),
@@ -147,7 +147,7 @@ impl Model {
         self.tables.get_mut(branch).and_then(|it| it.get_mut(name)).expect("it exists")
     }
 
-    async fn create(&mut self, node: &Node, (branch, name): (&'static str, &'static str)) {
+    async fn create(&mut self, node: &Node, branch: &'static str, name: &'static str) {
         let dropped =
             self.trash.iter().rposition(|(it, _)| *it == name).filter(|_| branch == "main");
         let source = self.pick(self.tables[branch].clone());

@@ -19,7 +19,8 @@ pub(super) async fn append(
     node: SimulatedReplica,
     table: Register,
     first: u64,
-    (pause, is_overtaken): (Duration, bool),
+    pause: Duration,
+    is_overtaken: bool,
 ) -> Result<(), Error> {
     let caller = Caller::named("user");
     let registered = node.propose(&caller, Command::Register(table), &[]).await?;

@@ -45,7 +45,7 @@ pub(super) fn generate(
                 return None;
             }
             let (file, generation) = (input.file, input.generation);
-            let rows = model.erasable(erasure, (dataset, file));
+            let rows = model.erasable(erasure, dataset, file);
             if !rows.is_empty() {
                 let rewrite = ErasureChange::Rewrite { erasure, dataset, file, generation, rows };
                 return Some((Command::Erasure(rewrite), Vec::new()));

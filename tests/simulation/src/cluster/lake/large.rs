@@ -55,8 +55,7 @@ impl Cluster {
                 bucket: alluvium_simulated_engine::DEFAULT_BUCKET.to_owned(),
                 ..table("combined", &mut lake.prng)
             };
-            let append =
-                super::combined::append(write.node, table, write.number, (pause, !commits));
+            let append = super::combined::append(write.node, table, write.number, pause, !commits);
             self.world.spawn(process, async move { drop(Box::pin(append).await) });
             return;
         }
@@ -82,7 +81,7 @@ impl Cluster {
         }
         let snapshot = LogIndex(applied.saturating_sub(lake.prng.below(64)));
         self.world.spawn(process, async move {
-            drop(Box::pin(write.rewrite((dataset, snapshot), steps)).await)
+            drop(Box::pin(write.rewrite(dataset, snapshot, steps)).await)
         });
     }
 }
@@ -116,19 +115,20 @@ impl Write {
             Object::Dataset(dataset),
             Property::ClusterBy(vec!["id".to_owned()]),
         );
-        self.fill((dataset, schema_version), vec![Step::Create(table), Step::Define(clustering)])
+        self.fill(dataset, schema_version, vec![Step::Create(table), Step::Define(clustering)])
             .await
     }
 
     async fn rewrite(
         self,
-        (dataset, snapshot): (DatasetKey, LogIndex),
+        dataset: DatasetKey,
+        snapshot: LogIndex,
         steps: Vec<Step>,
     ) -> Result<(), Error> {
         let upload = UploadId(!self.upload().0);
         self.maintain(Maintenance::Hold { dataset, upload, kind: HoldKind::Rewrite(snapshot) })
             .await?;
-        self.fill((dataset, SchemaVersion(1)), steps).await?;
+        self.fill(dataset, SchemaVersion(1), steps).await?;
         self.maintain(Maintenance::AbortUpload { dataset, upload, begun_at: LogIndex::MAX })
             .await
             .map(drop)
@@ -144,7 +144,8 @@ impl Write {
 
     async fn fill(
         &self,
-        (dataset, schema_version): (DatasetKey, SchemaVersion),
+        dataset: DatasetKey,
+        schema_version: SchemaVersion,
         mut steps: Vec<Step>,
     ) -> Result<(), Error> {
         let (caller, upload) = (Caller::named("user"), self.upload());

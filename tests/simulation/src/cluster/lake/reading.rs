@@ -59,7 +59,7 @@ impl Answer {
         for rows in [&mut rows, &mut expected] {
             rows.retain(|(_, row)| !model.is_erased_after(at, row));
         }
-        shown::check((node, &format!("{dataset} as of {at}")), &rows, &expected)
+        shown::check(node, &format!("{dataset} as of {at}"), &rows, &expected)
     }
 }
 

@@ -37,7 +37,8 @@ impl Model {
     pub(crate) fn erasable(
         &self,
         erasure: LogIndex,
-        (dataset, file): (DatasetKey, FileId),
+        dataset: DatasetKey,
+        file: FileId,
     ) -> Vec<(LogIndex, u64)> {
         let mut counts = BTreeMap::new();
         let rows = self.rows_of(dataset, file).unwrap_or_default().iter();
