@@ -94,8 +94,8 @@ impl SqlSession {
         self.state().temporary = temporary;
     }
 
-    /// Returns whether every name means what it does in the log.
-    pub(crate) fn is_plain(&self) -> bool {
+    /// Returns whether no temporary table or search path changes what a name refers to.
+    pub(crate) fn has_default_names(&self) -> bool {
         let state = self.state();
         state.temporary.steps.is_empty() && state.names.search_path.is_none()
     }

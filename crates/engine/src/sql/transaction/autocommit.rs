@@ -40,6 +40,40 @@ pub(super) struct Autocommit {
     pub(super) reads: Vec<(DatasetKey, Option<KeyList>)>,
 }
 
+/// The forms of statement that a row command can express.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    Append,
+    Upsert,
+    /// An `UPDATE` or `DELETE` of a table with a key that joins no other table and sets no key
+    /// column.
+    KeyedChange,
+    Other,
+}
+
+impl Form {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others need a transaction's steps")]
+    fn of(change: &Change) -> Self {
+        match change {
+            Change::Insert(new) if new.replaces => Self::Upsert,
+            Change::Insert(_) => Self::Append,
+            Change::Modify(change) if change.is_plain => Self::KeyedChange,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// Which concurrent writes to its table a statement conflicts with.
+#[derive(Clone, Copy)]
+enum Conflicts {
+    /// None: it is a blind write.
+    Never,
+    /// Those of the rows that it has read, so it is serializable.
+    OnReads,
+    /// Those of the rows that it changes, as under snapshot isolation.
+    OnWrites,
+}
+
 /// An analyzed statement.
 pub(crate) struct Analyzed {
     pub(crate) at: LogIndex,
@@ -143,7 +177,8 @@ impl<'a> Request<'a> {
         if let Some(table) = self.table.filter(|_| self.turn.is_none() && !reads.was_long) {
             self.turn = Some(executor.tables.key_locks.lock(table, &[]).await);
         }
-        if self.turn.is_none() && executor.session.as_ref().is_none_or(|session| session.is_plain())
+        if self.turn.is_none()
+            && executor.session.as_ref().is_none_or(|session| session.has_default_names())
         {
             if let Some(insert) = LiteralInsert::read(sql)
                 && let Some(added) = Box::pin(executor.insert_literals(caller, &insert)).await?
@@ -256,31 +291,40 @@ impl Transaction {
             self.executor.proposer.check_unchanged(caller, dataset)?;
             self.reads.tables.insert(dataset, expected);
         }
-        let replaces = if let Change::Insert(new) = &change { Some(new.replaces) } else { None };
-        let is_plain = matches!(&change, Change::Modify(it) if it.is_plain);
+        let form = Form::of(&change);
         let done = self.change(change).await?;
         self.check_admitted().await?;
         done.rows.iter().try_for_each(accepts)?;
-        // A small plain statement is serializable. A large one would never commit on a busy table.
-        let is_serializable = is_plain
-            && (1..=UNCHANGED_KEYS_MAX as u64).contains(&done.count)
-            && self.activity.holds.is_empty();
         let mut reads =
             self.alone.as_mut().map(|it| std::mem::take(&mut it.reads)).unwrap_or_default();
         reads.retain(|(dataset, _)| table == Some(*dataset));
-        let is_blind = replaces.is_some_and(|replaces| !replaces || reads.is_empty())
-            && self.reads.keys.is_empty();
-        for (dataset, keys) in reads.into_iter().filter(|_| is_serializable) {
-            match keys {
-                Some(keys) => self.depend_on_keys(dataset, &keys).await?,
-                None => self.depend_on(dataset)?,
+        // A large statement that is serializable would never commit on a busy table.
+        let is_small =
+            (1..=UNCHANGED_KEYS_MAX as u64).contains(&done.count) && self.activity.holds.is_empty();
+        let conflicts = match form {
+            Form::Append if self.reads.keys.is_empty() => Conflicts::Never,
+            Form::Upsert if self.reads.keys.is_empty() && reads.is_empty() => Conflicts::Never,
+            Form::KeyedChange if is_small => Conflicts::OnReads,
+            Form::Append | Form::Upsert | Form::KeyedChange | Form::Other => Conflicts::OnWrites,
+        };
+        let may_be_row_command = match conflicts {
+            Conflicts::Never => true,
+            Conflicts::OnReads => {
+                for (dataset, keys) in reads {
+                    match keys {
+                        Some(keys) => self.depend_on_keys(dataset, &keys).await?,
+                        None => self.depend_on(dataset)?,
+                    }
+                }
+                true
             }
-        }
-        // After a conflict, only a transaction can use its sequence number again.
-        let is_plain =
-            is_blind || is_serializable || (is_plain && !self.executor.proposer.can_reserve()?);
-        let write =
-            WriteSet { count: caller.session.map(|_| done.count), is_plain, ..WriteSet::default() };
+            // After a conflict, only a transaction can use its sequence number again.
+            Conflicts::OnWrites => {
+                form == Form::KeyedChange && !self.executor.proposer.can_reserve()?
+            }
+        };
+        let count = caller.session.map(|_| done.count);
+        let write = WriteSet { count, may_be_row_command, ..WriteSet::default() };
         Ok(Executed { index: self.finish(write).await?, ..done })
     }
 }

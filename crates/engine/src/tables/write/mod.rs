@@ -50,7 +50,7 @@ pub(crate) struct WriteSet {
     /// The row count that a retry of its sequence number must get.
     pub(crate) count: Option<u64>,
     /// Whether an append, upsert or tombstone of that count can stand for the statement.
-    pub(crate) is_plain: bool,
+    pub(crate) may_be_row_command: bool,
     /// The appends with a session that its rows combine.
     pub(crate) shares: Vec<Share>,
 }
@@ -164,7 +164,7 @@ impl WriteSet {
             hidden.is_empty()
                 || (hidden.len() as u64 == count && (predicate.is_some() || !rows.is_empty()))
         };
-        let can_replay = self.count.is_none_or(|count| self.is_plain && has_count(count));
+        let can_replay = self.count.is_none_or(|count| self.may_be_row_command && has_count(count));
         (can_replay && guarded.iter().all(|it| *it == table.dataset())).then_some(table)
     }
 }
@@ -184,7 +184,7 @@ impl Tables {
                 has_unique |= table.has_unique_values(self)?;
             }
             // After a conflict, only a transaction can use its sequence number again.
-            write.is_plain &= !has_unique;
+            write.may_be_row_command &= !has_unique;
             if (has_unique && reads.at == LogIndex(0))
                 || write.tables.iter().any(|table| table.new_keys.is_some())
             {
