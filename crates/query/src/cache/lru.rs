@@ -1,7 +1,10 @@
 //! A least-recently-used cache, bounded in bytes and in entries.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
+use std::hash::Hash;
 use std::sync::Arc;
+
+use lru::LruCache;
 
 /// For [`Cache::evict_unused`]: how many passes, which a node makes two seconds apart, a value
 /// that belongs to unsealed rows may stay unused. Rows are sealed after a minute by default.
@@ -15,9 +18,7 @@ pub struct Cache<K, V> {
     entries_max: usize,
     used_bytes: usize,
     ticks: u64,
-    entries: BTreeMap<K, Slot<V>>,
-    /// Keys by `queued_at`. A hit does not move its key; an eviction that reaches the key does.
-    uses: BTreeMap<u64, K>,
+    entries: LruCache<K, Slot<V>>,
     /// The value of `ticks` at the last calls of `evict_unused`, oldest first.
     marks: VecDeque<u64>,
 }
@@ -26,15 +27,14 @@ struct Slot<V> {
     value: Arc<V>,
     bytes: usize,
     used_at: u64,
-    queued_at: u64,
 }
 
-impl<K: Ord + Clone, V> Cache<K, V> {
+impl<K: Hash + Eq + Clone, V> Cache<K, V> {
     /// Returns an empty cache.
     pub fn new(limit_bytes: usize) -> Self {
-        let (entries, uses, marks) = (BTreeMap::new(), BTreeMap::new(), VecDeque::new());
+        let (entries, marks) = (LruCache::unbounded(), VecDeque::new());
         let entries_max = usize::MAX;
-        Self { limit_bytes, entries_max, used_bytes: 0, ticks: 0, entries, uses, marks }
+        Self { limit_bytes, entries_max, used_bytes: 0, ticks: 0, entries, marks }
     }
 
     /// Holds no more values than that, however small they are.
@@ -52,7 +52,7 @@ impl<K: Ord + Clone, V> Cache<K, V> {
 
     /// Returns a value without counting it as a use.
     pub(crate) fn peek(&self, key: &K) -> Option<&Arc<V>> {
-        self.entries.get(key).map(|slot| &slot.value)
+        self.entries.peek(key).map(|slot| &slot.value)
     }
 
     /// Inserts a value, evicting the least recently used. One larger than the limit is not cached.
@@ -63,10 +63,9 @@ impl<K: Ord + Clone, V> Cache<K, V> {
         }
         self.ticks += 1;
         self.used_bytes += bytes;
-        self.uses.insert(self.ticks, key.clone());
-        self.entries.insert(key, Slot { value, bytes, used_at: self.ticks, queued_at: self.ticks });
+        self.entries.put(key, Slot { value, bytes, used_at: self.ticks });
         while self.limit_bytes < self.used_bytes || self.entries_max < self.entries.len() {
-            self.evict_or_requeue();
+            self.evict_oldest();
         }
     }
 
@@ -80,32 +79,27 @@ impl<K: Ord + Clone, V> Cache<K, V> {
             return;
         }
         let mark = self.marks.pop_front().expect("one was just added");
-        while self.uses.first_key_value().is_some_and(|(queued_at, _)| *queued_at <= mark) {
-            self.evict_or_requeue();
+        while self.entries.peek_lru().is_some_and(|(_, slot)| slot.used_at <= mark) {
+            self.evict_oldest();
         }
     }
 
-    /// Evicts the first value of the queue, or moves it to the place of its last use.
-    fn evict_or_requeue(&mut self) {
-        let (_, key) = self.uses.pop_first().expect("the cache is not empty");
-        let slot = self.entries.get_mut(&key).expect("a queued key has a value");
-        if slot.queued_at == slot.used_at {
-            self.remove(&key);
-        } else {
-            slot.queued_at = slot.used_at;
-            self.uses.insert(slot.used_at, key);
-        }
+    fn evict_oldest(&mut self) {
+        let (_, slot) = self.entries.pop_lru().expect("the cache is not empty");
+        self.used_bytes -= slot.bytes;
     }
 
     pub(crate) fn clear(&mut self) {
-        while let Some((_, key)) = self.uses.pop_first() {
-            self.remove(&key);
-        }
+        (self.entries, self.used_bytes) = (LruCache::unbounded(), 0);
     }
 
-    /// Returns all values with their keys; none counts as used.
+    /// Returns all values with their keys, least recently used first; none counts as used.
     pub fn all(&self) -> Vec<(K, Arc<V>)> {
-        self.entries.iter().map(|(key, slot)| (key.clone(), Arc::clone(&slot.value))).collect()
+        self.entries
+            .iter()
+            .rev()
+            .map(|(key, slot)| (key.clone(), Arc::clone(&slot.value)))
+            .collect()
     }
 
     /// Forgets a value, unless its key has another one by now.
@@ -121,8 +115,7 @@ impl<K: Ord + Clone, V> Cache<K, V> {
     }
 
     fn remove(&mut self, key: &K) {
-        if let Some(slot) = self.entries.remove(key) {
-            self.uses.remove(&slot.queued_at);
+        if let Some(slot) = self.entries.pop(key) {
             self.used_bytes -= slot.bytes;
         }
     }

@@ -39,7 +39,7 @@ pub struct ResultCache {
 }
 
 /// Who asks what. The values of parameters are in the text.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct ResultKey {
     user: Option<UserName>,
     text: String,

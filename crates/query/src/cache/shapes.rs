@@ -24,7 +24,7 @@ const BYTES_FACTOR: usize = 32;
 /// A query without some conditions, with its parameter values, its table and its mode.
 ///
 /// These are all the bytes that `Hash` writes for them, so two shapes cannot collide.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Shape(Arc<[u8]>);
 
 struct Recorder(Vec<u8>);

@@ -3,6 +3,7 @@
 //! Invariant INV-Q3: a cached entry stands for every tombstone up to its `upto` and none above, so
 //! that it may serve any query at any index.
 
+use std::hash::Hash;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use datafusion::arrow::array::{AsArray, RecordBatch};
@@ -301,7 +302,7 @@ impl Resolver {
     }
 }
 
-fn keep<K: Ord + Clone>(cache: &Mutex<Cache<K, Resolved>>, key: K, resolved: Resolved) {
+fn keep<K: Hash + Eq + Clone>(cache: &Mutex<Cache<K, Resolved>>, key: K, resolved: Resolved) {
     let mut cache = lock(cache);
     // Another query may have gone further meanwhile; what it found holds for this one too.
     if cache.get(&key).is_none_or(|other| other.upto < resolved.upto) {
