@@ -15,6 +15,7 @@ mod markdown;
 mod names;
 mod references;
 mod size;
+mod tuples;
 
 use crate::tree::Tree;
 
@@ -43,8 +44,9 @@ impl Violation {
 
 type Check = fn(&Tree) -> Vec<Violation>;
 
-const CHECKS: [Check; 12] = [
+const CHECKS: [Check; 13] = [
     size::check,
+    tuples::check,
     names::check,
     banned::check,
     budget::check,
