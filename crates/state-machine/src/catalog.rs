@@ -102,7 +102,7 @@ pub use search::{
     active_profile, all_indexes, index_named, index_schema, indexes, profile_options, profiles,
     tables_with_index, trials, tuning, usable_indexes,
 };
-pub use storage::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, rescue};
+pub use storage::{blob, blobs, files_hash, is_pinned, kept, leaving, locations, rescue};
 
 /// Returns the state machine's time in milliseconds; zero before the first command.
 ///

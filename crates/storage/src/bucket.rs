@@ -19,7 +19,7 @@ use crate::durable_local::DurableLocal;
 use crate::error::{Error, Operation, Result, STORE_NAME};
 use crate::identity::BucketIdentity;
 use crate::journal::Journal;
-use crate::layout::{check_key, damaged_key, home_dir, marker_key, trial_key};
+use crate::layout::{check_key, damaged_key, location_dir, marker_key, trial_key};
 use crate::limits::OBJECT_BYTES_MAX;
 use crate::watched::WatchedStore;
 
@@ -118,10 +118,10 @@ impl Bucket {
         Self { store, ..self }
     }
 
-    /// Returns what lies in a home within this bucket as a bucket of its own; nothing when `drawn` names none.
+    /// Returns what lies in a location within this bucket as a bucket of its own; nothing when `drawn` names none.
     #[must_use]
-    pub fn home(&self, drawn: &str) -> Option<Self> {
-        let store = Arc::new(PrefixStore::new(Arc::clone(&self.store), home_dir(drawn)?));
+    pub fn location(&self, drawn: &str) -> Option<Self> {
+        let store = Arc::new(PrefixStore::new(Arc::clone(&self.store), location_dir(drawn)?));
         let name = format!("{}/{drawn}", self.name).into();
         Some(Self { name, store, kind: self.kind })
     }

@@ -19,7 +19,7 @@ const DATA_SUFFIX: &str = ".parquet";
 /// Where the bytes are that users keep beside datasets.
 const BLOBS_DIR: &str = "objects";
 /// Where datasets are that were moved into the bucket, each in a directory that no other one ever had.
-const HOMES_DIR: &str = "moved";
+const LOCATIONS_DIR: &str = "moved";
 /// Where the bytes of a data file wait that are not those which were attested.
 const DAMAGED_DIR: &str = "damaged";
 /// Where a member keeps other versions of a planned data file.
@@ -116,29 +116,29 @@ pub(crate) fn blob_of(key: &Path) -> Option<u128> {
     (blob_key(id) == *key).then_some(id)
 }
 
-/// Returns the directory of all homes that datasets were moved into.
-pub(crate) fn homes() -> Path {
-    Path::from(HOMES_DIR)
+/// Returns the directory of all locations that datasets were moved into.
+pub(crate) fn locations() -> Path {
+    Path::from(LOCATIONS_DIR)
 }
 
-/// Returns the directory of a home, by the 16 hexadecimal digits that name it within its bucket.
-pub(crate) fn home_dir(drawn: &str) -> Option<Path> {
+/// Returns the directory of a location, by the 16 hexadecimal digits that name it within its bucket.
+pub(crate) fn location_dir(drawn: &str) -> Option<Path> {
     let number = u64::from_str_radix(drawn, 16).ok()?;
     // Every other spelling of the same number is none.
-    (format!("{number:016x}") == drawn).then(|| homes().join(drawn))
+    (format!("{number:016x}") == drawn).then(|| locations().join(drawn))
 }
 
-/// Returns which home an object is in.
-pub(crate) fn home_of(key: &Path) -> Option<String> {
+/// Returns which location an object is in.
+pub(crate) fn location_of(key: &Path) -> Option<String> {
     let part = key.parts().nth(1)?;
     let drawn: &str = part.as_ref();
-    key.prefix_matches(&home_dir(drawn)?).then(|| drawn.to_owned())
+    key.prefix_matches(&location_dir(drawn)?).then(|| drawn.to_owned())
 }
 
-/// Returns the key that an object of a home has in the whole bucket; `home` is a bucket's name, or that of a home within one.
+/// Returns the key that an object of a location has in the whole bucket; `location` is a bucket's name, or that of a location within one.
 #[must_use]
-pub fn key_in_bucket(home: &str, key: &Path) -> Path {
-    let dir = home.split_once('/').and_then(|(_, drawn)| home_dir(drawn));
+pub fn key_in_bucket(location: &str, key: &Path) -> Path {
+    let dir = location.split_once('/').and_then(|(_, drawn)| location_dir(drawn));
     dir.iter().flat_map(Path::parts).chain(key.parts()).collect()
 }
 
@@ -277,16 +277,16 @@ mod tests {
     }
 
     #[test]
-    fn a_home_is_a_directory_of_its_own_and_knows_its_objects() {
+    fn a_location_is_a_directory_of_its_own_and_knows_its_objects() {
         let key = Path::from("data/x");
         let within = key_in_bucket("lake/0000000000000abc", &key);
         assert_eq!(within.as_ref(), "moved/0000000000000abc/data/x");
-        assert_eq!(home_of(&within).as_deref(), Some("0000000000000abc"));
+        assert_eq!(location_of(&within).as_deref(), Some("0000000000000abc"));
         check_key(&within).expect("inside the bucket");
         assert_eq!(key_in_bucket("lake", &key), key);
         for other in ["moved/abc/x", "moved/0000000000000ABC/x", "data/0000000000000abc/x", "moved"]
         {
-            assert_eq!(home_of(&Path::from(other)), None, "{other}");
+            assert_eq!(location_of(&Path::from(other)), None, "{other}");
         }
     }
 

@@ -111,7 +111,7 @@ impl Outages {
     }
 }
 
-/// Returns the bucket that a home is in: it is away as a whole.
+/// Returns the bucket that a location is in: it is away as a whole.
 fn outer(name: &str) -> &str {
     name.split_once('/').map_or(name, |(bucket, _)| bucket)
 }
@@ -197,16 +197,16 @@ impl Rescue {
     /// What the bucket answers, when the copy cannot be had either.
     pub async fn either<T, F: Future<Output = Result<T>>>(
         &self,
-        home: &str,
+        primary: &str,
         first: impl Future<Output = Result<T>>,
         copy: impl Fn() -> F,
     ) -> Result<T> {
         let rescued = |read: T| {
-            self.outages.rescued(home);
+            self.outages.rescued(primary);
             read
         };
         let patience = self.outages.patience;
-        if self.outages.is_away(home)
+        if self.outages.is_away(primary)
             && let Ok(Ok(read)) = crate::time::timeout(patience, copy()).await
         {
             return Ok(rescued(read));
@@ -216,7 +216,7 @@ impl Rescue {
             Ok(Ok(read)) => return Ok(read),
             Ok(Err(error)) => error,
             Err(_elapsed) => {
-                self.outages.begin(home);
+                self.outages.begin(primary);
                 let mut copy = std::pin::pin!(copy());
                 tokio::select! {
                     read = &mut first => match read {
@@ -232,7 +232,7 @@ impl Rescue {
             }
         };
         if failure.is_transient() {
-            self.outages.begin(home);
+            self.outages.begin(primary);
         }
         copy().await.map(rescued).map_err(|_second| failure)
     }

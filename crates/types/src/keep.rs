@@ -22,7 +22,7 @@ pub struct Keep {
 pub enum KeepChange {
     /// Its files are in another bucket from now on.
     Move {
-        /// The new home: the bucket, or [`home_in`] it.
+        /// The new location: the bucket, or [`location_in`] it.
         bucket: String,
         /// A hash over the files that are known to be there, or that each node will fetch.
         files: u128,
@@ -81,17 +81,17 @@ impl Blob {
     }
 }
 
-/// Returns the home of a dataset that moves into a bucket: a place within it that no dataset had before. `drawn` is a new number for each
+/// Returns the location of a dataset that moves into a bucket: a place within it that no dataset had before. `drawn` is a new number for each
 /// try.
 #[must_use]
-pub fn home_in(bucket: &str, drawn: u64) -> String {
+pub fn location_in(bucket: &str, drawn: u64) -> String {
     format!("{bucket}/{drawn:016x}")
 }
 
-/// Returns the bucket that a home is in: itself, or what [`home_in`] was given.
+/// Returns the bucket that a location is in: itself, or what [`location_in`] was given.
 #[must_use]
-pub fn bucket_of(home: &str) -> &str {
-    home.split_once('/').map_or(home, |(bucket, _)| bucket)
+pub fn bucket_of(location: &str) -> &str {
+    location.split_once('/').map_or(location, |(bucket, _)| bucket)
 }
 
 #[cfg(test)]
@@ -99,11 +99,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_home_says_in_which_bucket_it_is_and_is_no_name_of_one() {
-        let home = home_in("lake", 0xabc);
-        assert_eq!((home.as_str(), bucket_of(&home)), ("lake/0000000000000abc", "lake"));
+    fn a_location_says_in_which_bucket_it_is_and_is_no_name_of_one() {
+        let location = location_in("lake", 0xabc);
+        assert_eq!((location.as_str(), bucket_of(&location)), ("lake/0000000000000abc", "lake"));
         assert_eq!(bucket_of("local"), "local");
-        home.parse::<BucketName>().expect_err("nobody can call a bucket so");
+        location.parse::<BucketName>().expect_err("nobody can call a bucket so");
     }
 
     #[test]

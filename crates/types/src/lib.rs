@@ -81,7 +81,7 @@ pub use index::{
     Measurement, Metric, NewIndex, POSTGRESQL_METHODS, Recall, SearchParams, TEXT_LANGUAGES, Trial,
     TrialRequest, TuningChange,
 };
-pub use keep::{Blob, BlobChange, Keep, KeepChange, bucket_of, home_in};
+pub use keep::{Blob, BlobChange, Keep, KeepChange, bucket_of, location_in};
 pub use keys::{KeyBlock, KeyBlockBuilder, KeyValue, encode_key};
 pub use kind::ErrorKind;
 pub use lineage::{Origin, OriginKind, PersonalKind};

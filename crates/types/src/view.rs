@@ -29,7 +29,7 @@ pub struct PutViewOver {
     pub put: PutView,
 }
 
-/// What a view stands on: a dataset, and the views between. It never becomes again what it was before.
+/// The version of a view's base: of a dataset, and of the views between. It never recurs.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Footing {
     /// The indexes at which those views were defined, from the highest down.

@@ -146,8 +146,8 @@ impl Objects {
     }
 }
 
-/// Splits a key into the home that a dataset was moved into, if any, and the key within that.
-pub(crate) fn in_home(key: &Path) -> (Option<&str>, Path) {
+/// Splits a key into the location that a dataset was moved into, if any, and the key within that.
+pub(crate) fn split_location(key: &Path) -> (Option<&str>, Path) {
     match key.as_ref().strip_prefix("moved/").and_then(|rest| rest.split_once('/')) {
         Some((drawn, within)) => (Some(drawn), within.into()),
         None => (None, key.clone()),
@@ -176,7 +176,7 @@ impl ObjectStore for Objects {
         self.pass().await;
         let hash = blake3::hash(&Bytes::from(payload.clone()));
         self.note(Deed::Put(key.clone(), *hash.as_bytes()));
-        let is_data = DataFileName::parse(&in_home(key).1).is_ok();
+        let is_data = DataFileName::parse(&split_location(key).1).is_ok();
         let store = if is_data { &self.breaking } else { &self.faulty };
         let put = store.put_opts(key, payload, options).await;
         if matches!(put, Err(object_store::Error::AlreadyExists { .. })) {

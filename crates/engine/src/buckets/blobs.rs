@@ -151,7 +151,7 @@ impl BlobWriter {
 #[derive(Debug, Clone)]
 struct Reader {
     lifecycle: Lifecycle,
-    home: Bucket,
+    primary: Bucket,
     rescue: Option<Rescue>,
     id: u128,
 }
@@ -159,7 +159,7 @@ struct Reader {
 impl Reader {
     /// Returns a part, and whether it is of the copy.
     async fn read(&self, part: Part) -> Result<(Bytes, bool), Error> {
-        let read = part.read_rescued(&self.home, self.rescue.as_ref(), self.id);
+        let read = part.read_rescued(&self.primary, self.rescue.as_ref(), self.id);
         self.lifecycle.unless_stopping(Box::pin(read)).await
     }
 
@@ -245,9 +245,9 @@ impl BlobStore {
             return Err(Error::Rejected(Rejection::BlobNotFound { bucket, name }));
         };
         let (info, blob) = (info_of(name, &record), &record.blob);
-        let (home, rescue) =
+        let (primary, rescue) =
             (self.inventory.buckets.get(bucket)?, self.inventory.buckets.rescue_of(bucket)?);
-        let reader = Reader { lifecycle: self.cx.lifecycle.clone(), home, rescue, id: blob.id };
+        let reader = Reader { lifecycle: self.cx.lifecycle.clone(), primary, rescue, id: blob.id };
         let (first, mut is_copy) = reader.read(blob_chunks::first_of(blob)).await?;
         let (bytes, rest) = match blob_chunks::pieces_of(blob.len_bytes) {
             0 => (first, stream::empty().boxed()),

@@ -69,7 +69,7 @@ impl BucketAdmin {
 
     /// Has the log forget what is in a bucket and of no dataset; returns how many objects of users that were.
     async fn give_up_remains(&self, caller: &Caller, name: &BucketName) -> Result<u64, Error> {
-        let is_in_it = |home: &str| bucket_of(home) == name.as_str();
+        let is_in_it = |location: &str| bucket_of(location) == name.as_str();
         let mut given_up = Vec::new();
         for (dataset, leaves) in catalog::leaving(self.cx.view())? {
             if is_in_it(&leaves.bucket) {

@@ -68,7 +68,7 @@ impl Migrator {
             if !moves.confirm_address(dataset, bucket, &address) {
                 continue;
             }
-            let target = self.inventory.buckets.bucket_to_fill(&copied.home).await?;
+            let target = self.inventory.buckets.bucket_to_fill(&copied.location).await?;
             // Before the files are listed: one that comes meanwhile is not among the copies.
             let files = catalog::files_hash(self.cx.view(), dataset)?;
             Box::pin(self.copy_files(dataset, bucket, &target, &mut copied.files)).await?;
@@ -77,13 +77,13 @@ impl Migrator {
             if address != address_of(self.cx.view(), bucket) {
                 continue;
             }
-            // Before the entry: what is given up behind it may have readers in the new home, and is the sweep's.
+            // Before the entry: what is given up behind it may have readers in the new location, and is the sweep's.
             let is_gone = |file| {
                 matches!(catalog::file(self.cx.view(), dataset, file, LogIndex::MAX), Ok(None))
             };
             let mut replaced = copied.files.clone();
             replaced.retain(|file, _| is_gone(*file));
-            let change = KeepChange::Move { bucket: copied.home, files };
+            let change = KeepChange::Move { bucket: copied.location, files };
             moves.propose(dataset, bucket, copied.number, true);
             tries += 1;
             match self.proposer.propose(&caller, Command::Keep(Keep { dataset, change }), &[]).await
@@ -132,7 +132,7 @@ impl Migrator {
         target: &Bucket,
         copied: &mut BTreeMap<FileId, Path>,
     ) -> Result<(), Error> {
-        let home = self.inventory.file_context(dataset)?.bucket;
+        let location = self.inventory.file_context(dataset)?.bucket;
         for record in catalog::files(self.cx.view(), dataset, LogIndex::MAX)? {
             let Some(attested) = record.attested() else { continue };
             let key = file_key(dataset, &record);
@@ -145,9 +145,9 @@ impl Migrator {
             let digest = storage_digest(&attested.digest);
             let one = async {
                 let put = VerifiedFile::new(target.clone(), key.clone(), digest.clone().into())?;
-                let rescue = self.inventory.buckets.rescue_of(home.name())?;
+                let rescue = self.inventory.buckets.rescue_of(location.name())?;
                 // One that an earlier try put is found to be the same.
-                target.put_new(&key, read_file(&home, &key, digest, rescue).await?).await?;
+                target.put_new(&key, read_file(&location, &key, digest, rescue).await?).await?;
                 Ok::<_, Error>(put.verify_whole().await?)
             };
             if let Err(error) = self.cx.unless_stopping(Box::pin(one)).await {

@@ -255,15 +255,15 @@ impl Mirror {
 
     /// Reads what there is to be a copy of; nothing when it went since it was listed.
     async fn read(&self, key: &Path, wanted: &RequiredCopy) -> Result<Option<Bytes>, Error> {
-        let home = self.inventory.buckets.get(&wanted.bucket)?;
+        let location = self.inventory.buckets.get(&wanted.bucket)?;
         match &wanted.content {
-            Content::Blob(blob) => Ok(Some(blob_chunks::read_object(&home, blob, key).await?)),
+            Content::Blob(blob) => Ok(Some(blob_chunks::read_object(&location, blob, key).await?)),
             Content::File(dataset, file) => {
                 let record = catalog::file(self.cx.view(), *dataset, *file, LogIndex::MAX)?;
                 let Some(record) = record else { return Ok(None) };
                 let attested = record.attested().expect("a file stays attested");
                 let digest = storage_digest(&attested.digest);
-                read_file(&home, key, digest, None).await.map(Some)
+                read_file(&location, key, digest, None).await.map(Some)
             }
         }
     }

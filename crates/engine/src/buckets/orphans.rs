@@ -19,7 +19,7 @@ use crate::store::bucket_registry::is_added;
 pub(crate) struct OrphanSweeper {
     from_ns: u64,
     blobs: BTreeSet<(String, u128)>,
-    homes: BTreeSet<String>,
+    locations: BTreeSet<String>,
     files: BTreeSet<(String, object_store::path::Path)>,
 }
 
@@ -27,7 +27,7 @@ impl OrphanSweeper {
     /// Begins in a while: a new leader knows what is named when it has led for that long.
     pub(crate) fn after(now_ns: u64) -> Self {
         let from_ns = now_ns.saturating_add(SWEEP_EVERY_NS);
-        Self { from_ns, blobs: BTreeSet::new(), homes: BTreeSet::new(), files: BTreeSet::new() }
+        Self { from_ns, blobs: BTreeSet::new(), locations: BTreeSet::new(), files: BTreeSet::new() }
     }
 
     /// Deletes what nothing names, if it is time.
@@ -43,7 +43,9 @@ impl OrphanSweeper {
         if let Err(error) = mirror.cx.unless_stopping(mirror.sweep_files(&mut self.files)).await {
             tracing::info!(error = error_chain(&error), "could not delete unreferenced data files");
         }
-        if let Err(error) = mirror.cx.unless_stopping(mirror.sweep_homes(&mut self.homes)).await {
+        if let Err(error) =
+            mirror.cx.unless_stopping(mirror.sweep_locations(&mut self.locations)).await
+        {
             tracing::info!(
                 error = error_chain(&error),
                 "could not delete the copies left by failed moves"
@@ -53,9 +55,9 @@ impl OrphanSweeper {
 }
 
 impl Mirror {
-    /// Deletes homes that no dataset has, a day after the last object was put there. `unclaimed` has those that nobody had the last time
+    /// Deletes locations that no dataset has, a day after the last object was put there. `unclaimed` has those that nobody had the last time
     /// either, and is replaced by those of now: a clock that is wrong alone deletes nothing.
-    async fn sweep_homes(&self, unclaimed: &mut BTreeSet<String>) -> Result<(), Error> {
+    async fn sweep_locations(&self, unclaimed: &mut BTreeSet<String>) -> Result<(), Error> {
         let (before, mut failed) = (std::mem::take(unclaimed), None);
         if !self.cx.leads() || self.cx.raft.is_quarantined() {
             return Ok(());
@@ -65,14 +67,14 @@ impl Mirror {
         names.extend(places(self.cx.view())?.into_iter().map(|(name, _)| name));
         for name in names.iter().filter(|name| is_added(name)) {
             // One that is away keeps no other from being swept.
-            if let Err(error) = self.sweep_homes_in(name, &before, unclaimed).await {
+            if let Err(error) = self.sweep_locations_in(name, &before, unclaimed).await {
                 failed = Some(error);
             }
         }
         failed.map_or(Ok(()), Err)
     }
 
-    async fn sweep_homes_in(
+    async fn sweep_locations_in(
         &self,
         name: &str,
         before: &BTreeSet<String>,
@@ -83,22 +85,22 @@ impl Mirror {
             Err(error) if error.is_marker_missing() => return Ok(()),
             bucket => bucket?,
         };
-        let listed = bucket.list_homes().await?;
-        // An entry that is behind this index names a home where something was put less than a day ago.
+        let listed = bucket.list_locations().await?;
+        // An entry that is behind this index names a location where something was put less than a day ago.
         self.proposer.linearizable().await?;
-        let claimed = catalog::homes(self.cx.view())?;
+        let claimed = catalog::locations(self.cx.view())?;
         let now_ms = self.cx.clock.wall_ms();
         for (drawn, (newest_ms, keys)) in listed {
-            let home = format!("{name}/{drawn}");
-            if claimed.contains(&home) {
+            let location = format!("{name}/{drawn}");
+            if claimed.contains(&location) {
                 continue;
             }
-            if before.contains(&home) && newest_ms.saturating_add(UNNAMED_MS) < now_ms {
+            if before.contains(&location) && newest_ms.saturating_add(UNNAMED_MS) < now_ms {
                 for key in keys {
                     bucket.delete(&key).await?;
                 }
             } else {
-                unclaimed.insert(home);
+                unclaimed.insert(location);
             }
         }
         Ok(())

@@ -35,7 +35,10 @@ impl Listed {
     /// Returns its bucket, and the directory of a move in it, as the state names them.
     pub(super) fn location(&self) -> String {
         let name = self.bucket.name();
-        self.object.home.as_ref().map_or_else(|| name.to_owned(), |home| format!("{name}/{home}"))
+        self.object
+            .location
+            .as_ref()
+            .map_or_else(|| name.to_owned(), |location| format!("{name}/{location}"))
     }
 }
 

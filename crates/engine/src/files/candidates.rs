@@ -138,7 +138,7 @@ impl Materializer {
             let object = file_key(dataset, &record);
             let fingerprint = Fingerprint::of(&attested.digest.blocks);
             if *key == fingerprint.key(&object)
-                && self.inventory.home_of(dataset)? == bucket.name()
+                && self.inventory.location_of(dataset)? == bucket.name()
                 && let Some(bytes) = bucket.get(key).await?
                 && FileDigest::of(&bytes) == storage_digest(&attested.digest)
             {

@@ -204,7 +204,7 @@ impl FileInventory {
     }
 
     /// Returns the bucket that the files of a dataset are in now.
-    pub(crate) fn home_of(&self, dataset: DatasetKey) -> Result<String, Error> {
+    pub(crate) fn location_of(&self, dataset: DatasetKey) -> Result<String, Error> {
         let record = catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?;
         let record = record.ok_or(Error::Rejected(Rejection::DatasetNotFound { dataset }))?;
         self.local.settle(dataset, &record.bucket);

@@ -29,7 +29,7 @@ struct State {
     /// Files that no member provides: since when, or `None` if each member reported having none.
     unavailable: BTreeMap<FileKey, Option<u64>>,
     /// The bucket in which each table's files were last looked up.
-    homes: BTreeMap<DatasetKey, String>,
+    locations: BTreeMap<DatasetKey, String>,
     /// The generation in which each file that an erasure rewrote was last looked up.
     generations: BTreeMap<FileKey, u32>,
     /// Tables with files that were ready and no longer are.
@@ -68,10 +68,10 @@ impl LocalFiles {
     /// Records the bucket of a table. After a move, its files are looked up again.
     pub fn settle(&self, dataset: DatasetKey, bucket: &str) {
         let mut state = self.state();
-        if state.homes.get(&dataset).is_some_and(|home| home == bucket) {
+        if state.locations.get(&dataset).is_some_and(|location| location == bucket) {
             return;
         }
-        state.homes.insert(dataset, bucket.to_owned());
+        state.locations.insert(dataset, bucket.to_owned());
         state.made.retain(|(key, _), _| *key != dataset);
         state.forget(|(key, _)| *key == dataset);
     }
@@ -93,7 +93,7 @@ impl LocalFiles {
     /// erasure has replaced that generation.
     pub fn note_ready(&self, key: FileKey, generation: u32, bucket: &str) {
         let mut state = self.state();
-        if state.homes.get(&key.0).is_some_and(|home| home != bucket)
+        if state.locations.get(&key.0).is_some_and(|location| location != bucket)
             || state.generations.get(&key).is_some_and(|newest| generation < *newest)
         {
             return;

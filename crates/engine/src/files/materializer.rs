@@ -181,8 +181,8 @@ impl Materializer {
             self.inventory.jobs.succeeded(dataset, file);
             return Ok(());
         };
-        let home = self.inventory.home_of(dataset)?;
-        let is_in_shared = is_shared(self.cx.view(), &home);
+        let location = self.inventory.location_of(dataset)?;
+        let is_in_shared = is_shared(self.cx.view(), &location);
         let key = (dataset, file);
         let is_assigned = is_in_shared
             && self.assignee(key)?.is_some_and(|(member, ..)| member.node == self.cx.node_id());
@@ -190,7 +190,7 @@ impl Materializer {
         if is_in_shared && !decides() {
             return Ok(());
         }
-        let made = match self.still_made(dataset, &home, &plan).await? {
+        let made = match self.still_made(dataset, &location, &plan).await? {
             Some(outcome) => Ok(outcome),
             None if is_in_shared => self.cx.unless_stopping(self.write_file(dataset, &plan)).await,
             None => self.write_file(dataset, &plan).await,
@@ -205,7 +205,7 @@ impl Materializer {
         if self.cx.is_clustered() {
             let is_written = matches!(outcome, AttestOutcome::Written(_));
             if is_written {
-                self.inventory.local.note_made(key, plan.generation, &home, outcome.clone());
+                self.inventory.local.note_made(key, plan.generation, &location, outcome.clone());
             }
             let copies =
                 |made| Box::pin(self.cx.unless_stopping(self.await_copies(dataset, &plan, made)));
@@ -216,7 +216,7 @@ impl Materializer {
         let attest = Attest { dataset, file, outcome };
         let command = match catalog::kept(self.cx.view(), dataset)?.bucket {
             // It may be moved again before this is applied.
-            Some(_) => Command::AttestIn(AttestIn { bucket: home, attest }),
+            Some(_) => Command::AttestIn(AttestIn { bucket: location, attest }),
             None => Command::Attest(attest),
         };
         if is_assigned {

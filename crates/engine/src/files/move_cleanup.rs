@@ -125,7 +125,7 @@ impl GarbageCollector {
             let emptied = async {
                 // It may have come here since the list was made. What it leaves behind here is deleted when nobody reads it.
                 let leaves = catalog::kept(self.cx.view(), dataset)?.leaves;
-                let is_elsewhere = is_added(&self.inventory.home_of(dataset)?);
+                let is_elsewhere = is_added(&self.inventory.location_of(dataset)?);
                 if is_elsewhere && leaves.is_none_or(|leaves| is_added(&leaves.bucket)) {
                     alluvium_materialize::leave(&own, dataset).await?;
                 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use alluvium_types::{DatasetKey, FileId, home_in};
+use alluvium_types::{DatasetKey, FileId, location_in};
 use object_store::path::Path;
 use tokio::sync::Notify;
 
@@ -27,13 +27,13 @@ pub struct Copied {
     /// Tells them from those of every other try.
     pub number: u64,
     /// Where they are, as the state will call it.
-    pub home: String,
+    pub location: String,
     /// The files that are there, and the key of each.
     pub files: BTreeMap<FileId, Path>,
     /// The address that the bucket had when they were begun.
     address: Option<String>,
     newest_ms: u64,
-    /// Whether an entry may be on its way that names the home: nobody else goes on with them then.
+    /// Whether an entry may be on its way that names the location: nobody else goes on with them then.
     is_proposed: bool,
 }
 
@@ -70,7 +70,7 @@ impl PendingMoves {
         }
     }
 
-    /// Returns what a move goes on with: the copies of an earlier try, or none, in a home that nobody ever had. Nothing while the
+    /// Returns what a move goes on with: the copies of an earlier try, or none, in a location that nobody ever had. Nothing while the
     /// dataset's leftovers are deleted. `number` is random, and names the location of new copies.
     pub fn begin(
         &self,
@@ -89,12 +89,12 @@ impl PendingMoves {
             return Some(copied.clone());
         }
 
-        let home = match is_added(bucket) {
-            true => home_in(bucket, number),
+        let location = match is_added(bucket) {
+            true => location_in(bucket, number),
             false => bucket.to_owned(),
         };
         let (files, newest_ms, is_proposed) = (BTreeMap::new(), now_ms, false);
-        let copied = Copied { number, home, files, address: None, newest_ms, is_proposed };
+        let copied = Copied { number, location, files, address: None, newest_ms, is_proposed };
         known.copied.insert(place, copied.clone());
         Some(copied)
     }
@@ -126,7 +126,7 @@ impl PendingMoves {
         }
     }
 
-    /// Takes note that an entry is proposed which names the home of the copies, or that it was refused.
+    /// Takes note that an entry is proposed which names the location of the copies, or that it was refused.
     pub fn propose(&self, dataset: DatasetKey, bucket: &str, number: u64, is_proposed: bool) {
         let place = (dataset, bucket.to_owned());
         let mut known = self.known();

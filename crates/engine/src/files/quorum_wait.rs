@@ -110,17 +110,17 @@ impl Materializer {
         (Vec::from_iter(next), is_last)
     }
 
-    /// Returns the outcome of writing a planned file to `home`, or `None` if it must be written
+    /// Returns the outcome of writing a planned file to `location`, or `None` if it must be written
     /// (again). While the file stays planned, a follower also makes sure it has the leader's bytes.
     pub(crate) async fn still_made(
         &self,
         dataset: DatasetKey,
-        home: &str,
+        location: &str,
         plan: &FileRecord,
     ) -> Result<Option<AttestOutcome>, Error> {
         let (key, now) = ((dataset, plan.file), self.cx.clock.monotonic_ns());
         let is_due = self.cx.is_clustered() && self.planned.is_comparison_due(key, now);
-        let made = self.inventory.local.made(key, plan.generation, home);
+        let made = self.inventory.local.made(key, plan.generation, location);
         if made.is_none() || self.cx.is_shared(dataset)? {
             return Ok(made);
         }
@@ -172,8 +172,8 @@ impl Materializer {
     ) -> Result<bool, Error> {
         let AttestOutcome::Written(made) = outcome else { return Ok(true) };
         let object = file_key(dataset, plan);
-        let home = self.inventory.home_of(dataset)?;
-        let bucket = self.inventory.buckets.get(&home)?;
+        let location = self.inventory.location_of(dataset)?;
+        let bucket = self.inventory.buckets.get(&location)?;
         let (place, leader) = (FileObject { bucket: &bucket, object: &object }, self.cx.node_id());
         let own = Fingerprint::of(&made.digest.blocks);
         let (mut holders, mut asked) = (Holders::default(), BTreeSet::from([leader]));
@@ -212,7 +212,7 @@ impl Materializer {
             self.proposer.linearizable().await?;
             let now = catalog::file(self.cx.view(), dataset, plan.file, LogIndex::MAX)?;
             let is_planned = now.is_some_and(|now| now.attested().is_none());
-            if !is_planned || !self.cx.leads() || self.inventory.home_of(dataset)? != home {
+            if !is_planned || !self.cx.leads() || self.inventory.location_of(dataset)? != location {
                 return Ok(false);
             }
         }

@@ -162,8 +162,10 @@ where
             // A file that was replaced meanwhile may be deleted: that is no damage.
             let now =
                 catalog::file(integrity.cx.view(), record.dataset, report.file, LogIndex::MAX)?;
-            let is_moved =
-                integrity.inventory.home_of(record.dataset).is_ok_and(|home| home != record.bucket);
+            let is_moved = integrity
+                .inventory
+                .location_of(record.dataset)
+                .is_ok_and(|location| location != record.bucket);
             let is_erased = at < catalog::rewritten_at(integrity.cx.view(), record.dataset)?;
             let live = now.filter(|file| file.is_live() && !is_moved && !is_erased);
             if let Some(rows) = live.and_then(|file| file.attested().map(describe_rows)) {

@@ -112,7 +112,7 @@ impl Integrity {
         match damage {
             // The table was moved meanwhile, and the old bucket is being emptied.
             Damage::File { .. }
-                if self.inventory.home_of(dataset).is_ok_and(|now| now != bucket) => {}
+                if self.inventory.location_of(dataset).is_ok_and(|now| now != bucket) => {}
             Damage::File { file, source } if source.of_bucket().is_some() => {
                 self.repair_file(dataset, *file, &what).await;
             }

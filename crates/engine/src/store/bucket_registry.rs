@@ -163,10 +163,10 @@ impl BucketRegistry {
 
     /// Returns all buckets, and the directories in them that tables were moved to.
     pub(crate) fn locations(&self) -> Result<BTreeSet<String>, Error> {
-        Ok(self.names()?.into_iter().chain(catalog::homes(self.store.as_ref())?).collect())
+        Ok(self.names()?.into_iter().chain(catalog::locations(self.store.as_ref())?).collect())
     }
 
-    /// Returns the bucket, or the home within one, that a name stands for.
+    /// Returns the bucket, or the location within one, that a name stands for.
     fn find(&self, name: &str) -> Result<OpenBucket, Error> {
         let (changed_at, bucket) = self.find_whole(bucket_of(name))?;
         Ok((changed_at, within(bucket, name)?))
@@ -315,11 +315,11 @@ impl BucketRegistry {
     }
 }
 
-/// Returns a bucket, or the home within it that a name stands for.
+/// Returns a bucket, or the location within it that a name stands for.
 pub(crate) fn within(bucket: Bucket, name: &str) -> Result<Bucket, Error> {
     let Some((_, drawn)) = name.split_once('/') else { return Ok(bucket) };
-    let home = bucket.home(drawn).filter(|_| is_added(bucket.name()));
-    home.ok_or_else(|| Error::BucketNotFound { name: name.to_owned() })
+    let location = bucket.location(drawn).filter(|_| is_added(bucket.name()));
+    location.ok_or_else(|| Error::BucketNotFound { name: name.to_owned() })
 }
 
 /// Refuses a name that only datasets have which were moved: whoever asks names a bucket.
@@ -341,7 +341,7 @@ pub(crate) fn is_shared(view: &dyn View, bucket: &str) -> bool {
     is_added(bucket) && !is_in_memory(view, bucket)
 }
 
-/// Says whether the log has a bucket, or the one that a home is in, in the memory of each member.
+/// Says whether the log has a bucket, or the one that a location is in, in the memory of each member.
 pub(crate) fn is_in_memory(view: &dyn View, bucket: &str) -> bool {
     place_of(view, bucket_of(bucket)).is_ok_and(|(place, _)| place.is_memory())
 }

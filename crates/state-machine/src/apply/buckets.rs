@@ -113,7 +113,7 @@ fn check_unused(draft: &Draft<'_>, name: &BucketName) -> Result<(), Stop> {
     if let Some((blob, _)) = catalog::blobs(draft.view(), name.as_str(), "", 1)?.pop() {
         return Err(Rejection::BucketHasBlobs { name: name.clone(), blob }.into());
     }
-    let is_it = |home: &str| bucket_of(home) == name.as_str();
+    let is_it = |location: &str| bucket_of(location) == name.as_str();
     let all = catalog::stored(draft.view())?.into_iter();
     let in_it = all.filter(|dataset| is_it(&dataset.bucket)).map(|dataset| dataset.name);
     let datasets: Vec<DatasetName> = in_it.take(NAMED_MAX).collect();

@@ -42,11 +42,11 @@ pub fn leaving(view: &dyn View) -> Result<Vec<(DatasetKey, LeavesRecord)>, ViewE
     Ok(found)
 }
 
-/// Returns every home that a dataset was moved to and has still, or may have files in; of dropped ones, too.
+/// Returns every location that a dataset was moved to and has still, or may have files in; of dropped ones, too.
 ///
 /// # Errors
 /// A local fault.
-pub fn homes(view: &dyn View) -> Result<BTreeSet<String>, ViewError> {
+pub fn locations(view: &dyn View) -> Result<BTreeSet<String>, ViewError> {
     let mut found = BTreeSet::new();
     for (_, value) in view.scan_prefix(Table::Keep, &Key::empty(), LogIndex::MAX)? {
         let record: KeepRecord = decode_record(Table::Keep, &value)?;

@@ -13,7 +13,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use super::Bucket;
 use crate::error::{Operation, Result};
 use crate::layout::outside::OutsideKey;
-use crate::layout::{blob_of, blobs, home_of, homes, piece_of};
+use crate::layout::{blob_of, blobs, location_of, locations, piece_of};
 
 impl Bucket {
     /// Puts an object for other programs, over an earlier one if there is one: readers see the one or the other, whole.
@@ -87,12 +87,12 @@ impl Bucket {
         self.list_newest(&blobs(), id_of).await
     }
 
-    /// Returns the homes within the bucket that have objects, each as [`Bucket::list_blobs`] does.
+    /// Returns the locations within the bucket that have objects, each as [`Bucket::list_blobs`] does.
     ///
     /// # Errors
     /// `Store` when the store failed.
-    pub async fn list_homes(&self) -> Result<BTreeMap<String, (u64, Vec<Path>)>> {
-        self.list_newest(&homes(), home_of).await
+    pub async fn list_locations(&self) -> Result<BTreeMap<String, (u64, Vec<Path>)>> {
+        self.list_newest(&locations(), location_of).await
     }
 
     async fn list_newest<T: Ord>(

@@ -163,20 +163,20 @@ fn in_a_shared_bucket_the_beginning_of_the_same_data_file_is_completed_and_nothi
 }
 
 #[test]
-fn a_home_is_a_bucket_within_the_bucket_and_goes_alone() {
+fn a_location_is_a_bucket_within_the_bucket_and_goes_alone() {
     let (bucket, _store) = faulty(FaultRates::NONE, 1);
-    assert!(bucket.home("1").is_none(), "it has one spelling");
-    let home = |drawn| bucket.home(drawn).expect("a home");
-    let (first, second) = (home("0000000000000001"), home("0000000000000002"));
+    assert!(bucket.location("1").is_none(), "it has one spelling");
+    let location = |drawn| bucket.location(drawn).expect("a location");
+    let (first, second) = (location("0000000000000001"), location("0000000000000002"));
     assert_eq!(first.name(), "b/0000000000000001");
     block_on(async {
-        for home in [&first, &second, &bucket] {
-            home.put_new(&key(1), home.name().to_owned().into()).await.expect("new");
+        for location in [&first, &second, &bucket] {
+            location.put_new(&key(1), location.name().to_owned().into()).await.expect("new");
         }
-        let listed = bucket.list_homes().await.expect("lists");
+        let listed = bucket.list_locations().await.expect("lists");
         assert_eq!(listed.keys().collect::<Vec<_>>(), ["0000000000000001", "0000000000000002"]);
         first.clear(&Path::default()).await.expect("deletes");
-        let listed = bucket.list_homes().await.expect("lists");
+        let listed = bucket.list_locations().await.expect("lists");
         assert_eq!(listed.keys().collect::<Vec<_>>(), ["0000000000000002"]);
         let left = bucket.get(&key(1)).await.expect("reads");
         assert_eq!(left.as_deref(), Some(&b"b"[..]));

@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::lance::ROOT_DIR;
 use super::outside::DeltaLakeName;
-use super::{CANDIDATES_DIR, DAMAGED_DIR, DATA_DIR, DataFileName, HOMES_DIR, home_of};
+use super::{CANDIDATES_DIR, DAMAGED_DIR, DATA_DIR, DataFileName, LOCATIONS_DIR, location_of};
 use crate::rescue::COPIES_DIR;
 
 /// An object in one of the directories of a table.
@@ -16,7 +16,7 @@ pub struct TableObject {
     /// The table's incarnation.
     pub incarnation: u64,
     /// The directory below `moved/` that has it, if any.
-    pub home: Option<String>,
+    pub location: Option<String>,
     /// Its key within that directory, or within the bucket.
     pub key: Path,
     /// What it is.
@@ -45,15 +45,15 @@ pub fn data_root() -> Path {
 /// Returns the directories of a bucket that can have a [`TableObject`].
 #[must_use]
 pub fn table_roots() -> [Path; 6] {
-    [DATA_DIR, ROOT_DIR, DAMAGED_DIR, CANDIDATES_DIR, COPIES_DIR, HOMES_DIR].map(Path::from)
+    [DATA_DIR, ROOT_DIR, DAMAGED_DIR, CANDIDATES_DIR, COPIES_DIR, LOCATIONS_DIR].map(Path::from)
 }
 
 impl TableObject {
     /// Returns what a key of a bucket names, unless it is outside the directories of tables.
     #[must_use]
     pub fn parse(key: &Path) -> Option<Self> {
-        let home = home_of(key);
-        let key: Path = key.parts().skip(if home.is_some() { 2 } else { 0 }).collect();
+        let location = location_of(key);
+        let key: Path = key.parts().skip(if location.is_some() { 2 } else { 0 }).collect();
         let parts: Vec<&str> = key.as_ref().split('/').collect();
         let (root, rest) = match parts.as_slice() {
             [root @ (CANDIDATES_DIR | COPIES_DIR), DATA_DIR, rest @ ..]
@@ -78,7 +78,7 @@ impl TableObject {
             Err(_) if is_delta() => ObjectKind::DeltaLake,
             Err(_) => ObjectKind::Foreign,
         };
-        Some(Self { dataset, incarnation, home, key, kind })
+        Some(Self { dataset, incarnation, location, key, kind })
     }
 }
 

@@ -11,7 +11,7 @@ use crate::fault_store::{FaultRates, FaultStore};
 use crate::layout::{check_key, data_file_key};
 
 struct Places {
-    home: Arc<InMemory>,
+    primary: Arc<InMemory>,
     rescue: Rescue,
     key: Path,
     bytes: Bytes,
@@ -20,9 +20,10 @@ struct Places {
 impl Places {
     /// A file in its bucket, and a copy that may be another one.
     async fn new(copy: &'static [u8]) -> Self {
-        let (home, key) = (Arc::new(InMemory::new()), data_file_key(Uuid::from_u128(1), 1, 1, 0));
+        let (primary, key) =
+            (Arc::new(InMemory::new()), data_file_key(Uuid::from_u128(1), 1, 1, 0));
         let bytes = Bytes::from_static(b"what was attested");
-        home.put(&key, bytes.clone().into()).await.expect("put");
+        primary.put(&key, bytes.clone().into()).await.expect("put");
         let bucket = Bucket::over("copies", Arc::new(InMemory::new()), BucketKind::Shared);
         let outages = Outages::new(Arc::new(SystemClock::new()));
         let rescue =
@@ -30,17 +31,17 @@ impl Places {
         if !copy.is_empty() {
             rescue.put(&key, Bytes::from_static(copy)).await.expect("put");
         }
-        Self { home, rescue, key, bytes }
+        Self { primary, rescue, key, bytes }
     }
 
     async fn read(&self, rates: FaultRates) -> (Result<Bytes>, u64) {
-        let home = Arc::clone(&self.home) as Arc<dyn ObjectStore>;
-        let broken = Arc::new(FaultStore::new(home, 1, rates));
-        let bucket = Bucket::over("home", broken, BucketKind::Shared);
+        let primary = Arc::clone(&self.primary) as Arc<dyn ObjectStore>;
+        let broken = Arc::new(FaultStore::new(primary, 1, rates));
+        let bucket = Bucket::over("primary", broken, BucketKind::Shared);
         let digest = Arc::new(FileDigest::of(&self.bytes));
         let file = VerifiedFile::new(bucket, self.key.clone(), digest).expect("a digest");
         let read = file.rescued_by(Some(self.rescue.clone())).read(0..file_len(&self.bytes)).await;
-        (read, self.rescue.outages.reads().get("home").copied().unwrap_or(0))
+        (read, self.rescue.outages.reads().get("primary").copied().unwrap_or(0))
     }
 }
 
@@ -64,7 +65,7 @@ async fn a_copy_is_read_when_the_file_is_away_missing_damaged_or_slow_and_not_el
         let (read, rescued) = places.read(rates).await;
         assert_eq!((read.expect("reads"), rescued), (places.bytes.clone(), 1), "case {nth}");
     }
-    places.home.delete(&places.key).await.expect("deletes");
+    places.primary.delete(&places.key).await.expect("deletes");
     let (read, rescued) = places.read(FaultRates::NONE).await;
     assert_eq!((read.expect("reads"), rescued), (places.bytes.clone(), 1));
 }
@@ -75,9 +76,9 @@ async fn a_copy_that_is_wrong_or_absent_is_never_believed_and_the_first_error_is
         let places = Places::new(copy).await;
         let (read, rescued) = places.read(AWAY).await;
         let error = read.expect_err("neither is right");
-        assert!(error.to_string().starts_with("bucket home"), "{error}");
+        assert!(error.to_string().starts_with("bucket primary"), "{error}");
         assert_eq!(rescued, 0);
-        places.home.delete(&places.key).await.expect("deletes");
+        places.primary.delete(&places.key).await.expect("deletes");
         let (read, _) = places.read(FaultRates::NONE).await;
         assert!(matches!(read, Err(Error::Missing { .. })), "{read:?}");
     }
@@ -87,7 +88,7 @@ async fn a_copy_that_is_wrong_or_absent_is_never_believed_and_the_first_error_is
 async fn a_bucket_that_was_away_is_asked_when_there_is_no_copy() {
     let places = Places::new(b"").await;
     places.read(AWAY).await.0.expect_err("there is no copy");
-    assert!(places.rescue.outages.is_away("home"));
+    assert!(places.rescue.outages.is_away("primary"));
     let (read, rescued) = places.read(FaultRates::NONE).await;
     assert_eq!((read.expect("reads"), rescued), (places.bytes.clone(), 0));
 }

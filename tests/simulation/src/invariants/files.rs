@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use super::alike::Alike;
 use super::model::Model;
 use super::{STREAM, Violation, conflicts, conserved, readable, swept};
-use crate::objects::{Deed, in_home};
+use crate::objects::{Deed, split_location};
 
 /// Judges data files.
 #[derive(Debug, Default)]
@@ -69,14 +69,14 @@ impl Files {
         oldest: Option<LogIndex>,
     ) -> Result<(), Violation> {
         match deed {
-            Deed::Put(key, hash) => self.alike.put(node, &in_home(key).1, *hash),
+            Deed::Put(key, hash) => self.alike.put(node, &split_location(key).1, *hash),
             Deed::Deleted(key) => {
                 self.deleted += 1;
-                let (drawn, key) = in_home(key);
-                let home =
+                let (drawn, key) = split_location(key);
+                let location =
                     drawn.map_or_else(|| bucket.to_owned(), |drawn| format!("{bucket}/{drawn}"));
-                swept::check(node, &home, &key, readers)?;
-                swept::check_reads(node, &home, &key, &self.model, oldest)
+                swept::check(node, &location, &key, readers)?;
+                swept::check_reads(node, &location, &key, &self.model, oldest)
             }
         }
     }

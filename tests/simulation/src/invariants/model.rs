@@ -320,21 +320,25 @@ impl Model {
         found.expect("a store in memory has no faults")
     }
 
-    /// Returns since when nothing refers to the object of a file in a home, if it is to be deleted there.
-    pub(crate) fn given_up_at(&self, wanted: (DatasetKey, FileId), home: &str) -> Option<LogIndex> {
+    /// Returns since when nothing refers to the object of a file in a location, if it is to be deleted there.
+    pub(crate) fn given_up_at(
+        &self,
+        wanted: (DatasetKey, FileId),
+        location: &str,
+    ) -> Option<LogIndex> {
         let all = catalog::sweepable(&self.store).expect("a store in memory has no faults");
         let found = all.into_iter().find(|(dataset, file, _)| (*dataset, *file) == wanted);
-        let swept = found.filter(|(_, _, record)| record.bucket == home);
+        let swept = found.filter(|(_, _, record)| record.bucket == location);
         swept.map(|(_, _, record)| record.since).or_else(|| {
             let kept =
                 catalog::kept(&self.store, wanted.0).expect("a store in memory has no faults");
-            kept.leaves.filter(|leaves| leaves.bucket == home).map(|leaves| leaves.since)
+            kept.leaves.filter(|leaves| leaves.bucket == location).map(|leaves| leaves.since)
         })
     }
 
-    /// Says whether a file is to be in a home.
-    pub(crate) fn refers(&self, key: &object_store::path::Path, home: &str) -> bool {
-        super::swept::refers(&self.store, key, home)
+    /// Says whether a file is to be in a location.
+    pub(crate) fn refers(&self, key: &object_store::path::Path, location: &str) -> bool {
+        super::swept::refers(&self.store, key, location)
     }
 
     /// Returns the rows that a planned file must have.

@@ -9,7 +9,7 @@ use object_store::path::Path;
 const T: DatasetKey = DatasetKey { id: DatasetId([7; 16]), incarnation: Incarnation(3) };
 
 #[test]
-fn a_move_goes_on_with_its_copies_for_half_a_day_and_then_gets_another_home() {
+fn a_move_goes_on_with_its_copies_for_half_a_day_and_then_gets_another_location() {
     let (moves, key) = (PendingMoves::default(), Path::from("x"));
     let numbers = std::cell::RefCell::new(1..);
     let number = || numbers.borrow_mut().next().expect("endless");
@@ -17,19 +17,19 @@ fn a_move_goes_on_with_its_copies_for_half_a_day_and_then_gets_another_home() {
     let first = begin(5);
     moves.record_copy(T, "lake", FileId(1), &key, 9);
     let again = begin(9 + RESUMED_MS_MAX - 1);
-    assert_eq!((&again.home, again.files.len()), (&first.home, 1));
+    assert_eq!((&again.location, again.files.len()), (&first.location, 1));
     let late = begin(9 + RESUMED_MS_MAX);
-    assert_eq!((late.home == first.home, late.files.len()), (false, 0));
+    assert_eq!((late.location == first.location, late.files.len()), (false, 0));
     moves.propose(T, "lake", first.number, true);
-    assert_eq!(begin(9).home, late.home, "it is of another try");
+    assert_eq!(begin(9).location, late.location, "it is of another try");
     moves.propose(T, "lake", late.number, true);
     let last = begin(9);
-    assert_ne!(last.home, late.home, "the dataset may be there by now");
+    assert_ne!(last.location, late.location, "the dataset may be there by now");
     moves.propose(T, "lake", last.number, true);
     moves.propose(T, "lake", last.number, false);
-    assert_eq!(begin(9).home, last.home, "it was refused");
+    assert_eq!(begin(9).location, last.location, "it was refused");
     moves.end(T, "lake");
-    assert_ne!(begin(9).home, last.home, "it moves there again");
+    assert_ne!(begin(9).location, last.location, "it moves there again");
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn copies_in_a_former_bucket_of_the_same_name_are_forgotten() {
 #[test]
 fn leftovers_here_are_not_deleted_while_a_move_makes_them_and_no_move_begins_meanwhile() {
     let moves = PendingMoves::default();
-    assert_eq!(moves.begin(T, DEFAULT_BUCKET, 5, 1).expect("begins").home, DEFAULT_BUCKET);
+    assert_eq!(moves.begin(T, DEFAULT_BUCKET, 5, 1).expect("begins").location, DEFAULT_BUCKET);
     assert!(!moves.begin_emptying(T, 6));
     let number = moves.begin(T, DEFAULT_BUCKET, 5, 1).expect("goes on").number;
     moves.propose(T, DEFAULT_BUCKET, number, true);

@@ -1,6 +1,6 @@
 //! Where files are: a dataset moves whole or not at all, and what users keep has one meaning.
 
-use alluvium_types::{AttestIn, Blob, BlobChange, BucketChange, Keep, KeepChange, home_in};
+use alluvium_types::{AttestIn, Blob, BlobChange, BucketChange, Keep, KeepChange, location_in};
 
 use super::*;
 
@@ -71,30 +71,30 @@ fn a_dataset_moves_when_all_its_files_were_copied_and_those_under_way_follow() {
 }
 
 #[test]
-fn a_dataset_comes_back_to_a_bucket_in_a_new_home_that_holds_the_bucket() {
+fn a_dataset_comes_back_to_a_bucket_in_a_new_location_that_holds_the_bucket() {
     let mut machine = Machine::new();
     let dataset = machine.register("t");
     let end = || Command::Bucket(BucketChange::Drop { name: "lake".parse().expect("legal") });
     let gone = || keep(dataset, KeepChange::Left);
-    let (first, second) = (home_in("lake", 1), home_in("lake", 2));
+    let (first, second) = (location_in("lake", 1), location_in("lake", 2));
     machine.run(buckets::put("s3://a", false));
-    for home in [first.as_str(), "local", second.as_str()] {
-        assert_eq!(machine.run(to(&machine, dataset, home)), Outcome::Kept, "{home}");
-        assert_eq!(machine.dataset(dataset).bucket, home);
-        let homes = catalog::homes(&machine.store).expect("reads");
-        assert!(homes.contains(home), "{homes:?}");
-        if home != "local" {
+    for location in [first.as_str(), "local", second.as_str()] {
+        assert_eq!(machine.run(to(&machine, dataset, location)), Outcome::Kept, "{location}");
+        assert_eq!(machine.dataset(dataset).bucket, location);
+        let locations = catalog::locations(&machine.store).expect("reads");
+        assert!(locations.contains(location), "{locations:?}");
+        if location != "local" {
             assert_rejected(machine.run(end()), "bucket \"lake\" is in use by t");
         }
         assert_eq!(machine.run(gone()), Outcome::Kept);
     }
-    assert!(!catalog::homes(&machine.store).expect("reads").contains(&first), "nobody has it");
+    assert!(!catalog::locations(&machine.store).expect("reads").contains(&first), "nobody has it");
     assert_eq!(machine.run(to(&machine, dataset, "local")), Outcome::Kept);
     let left = "bucket \"lake\" is in use by files that are still to be deleted";
     assert_rejected(machine.run(end()), left);
     assert_eq!(machine.run(gone()), Outcome::Kept);
     assert_eq!(machine.run(end()), Outcome::BucketsChanged);
-    let late = to(&machine, dataset, &home_in("lake", 3));
+    let late = to(&machine, dataset, &location_in("lake", 3));
     assert_rejected(machine.run(late), "bucket \"lake\" does not exist");
 }
 
