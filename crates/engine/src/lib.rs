@@ -149,10 +149,9 @@ pub use {
         Timings,
     },
     alluvium_query::{
-        Control, Copy, CopyColumns, CopyFormat, CopyRows, CursorInfo, Described, IndexInfo,
-        Literal, Modes, NewView, ParameterPlaces, Setting, Spoken, SqlMode, Statement, TextStyle,
-        bind, discarded, is_change, is_transactional, list_of, parameters, settings_within,
-        sql_type_name, statements,
+        Class, Control, Copy, CopyColumns, CopyFormat, CopyRows, CopyTable, CursorInfo, Described,
+        Discard, Fragment, IndexInfo, Literal, Modes, NewView, Setting, SettingCalls, SqlMode,
+        Statement, TextStyle, compose, is_change, sql_type_name, statements,
     },
     alluvium_query::{FileBatches, FileOpener, LocalFile},
     alluvium_rows::cast::{

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use alluvium_engine::{Appender, Copy, CopyFormat, CopyRows, Intake};
+use alluvium_engine::{Appender, Copy, CopyFormat, CopyRows, Intake, Statement};
 use arrow::array::{ArrayRef, RecordBatch, StringBuilder};
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::BytesMut;
@@ -107,16 +107,22 @@ fn told(format: Option<&CopyFormat>, columns: usize) -> (i8, i16, Vec<i16>) {
 
 impl Session {
     pub(crate) async fn copy(&mut self, copy: &Copy) -> Result<Outcome, Stop> {
+        let format = copy.format.as_ref();
         let copied = match &copy.rows {
-            CopyRows::From { question } => self.copy_out(question, copy.format.as_ref()).await?,
-            CopyRows::Into { insert } => self.copy_in(insert, copy.format.as_ref()).await?,
+            CopyRows::FromQuery(query) => self.copy_out(&query.into(), format).await?,
+            CopyRows::FromTable(table) => self.copy_out(&table.select().into(), format).await?,
+            CopyRows::Into(table) => self.copy_in(&table.insert().into(), format).await?,
         };
         Ok(Outcome::Done(format!("COPY {copied}")))
     }
 
-    async fn copy_out(&mut self, question: &str, format: Option<&CopyFormat>) -> Result<u64, Stop> {
+    async fn copy_out(
+        &mut self,
+        query: &Statement,
+        format: Option<&CopyFormat>,
+    ) -> Result<u64, Stop> {
         let values = if format.is_some() { Format::UnifiedText } else { Format::UnifiedBinary };
-        let mut rows = self.ask(&question.into(), &values).await?;
+        let mut rows = self.ask(query, &values).await?;
         let force_quote = format.map(|it| forced("FORCE_QUOTE", &it.force_quote, &rows.names()));
         let force_quote = force_quote.transpose()?.unwrap_or_default();
         let (is_binary, columns, formats) = told(format, rows.columns());
@@ -162,7 +168,11 @@ impl Session {
         Ok(self.feed(PgWireBackendMessage::CopyData(CopyData::new(bytes.freeze()))).await?)
     }
 
-    async fn copy_in(&mut self, insert: &str, format: Option<&CopyFormat>) -> Result<u64, Stop> {
+    async fn copy_in(
+        &mut self,
+        insert: &Statement,
+        format: Option<&CopyFormat>,
+    ) -> Result<u64, Stop> {
         self.check_writes()?;
         let intake = match &self.block {
             Block::Open(open) => open.transaction.intake(insert).await?,

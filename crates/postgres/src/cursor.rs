@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use alluvium_engine::{CursorInfo, Error, Hold, QueryStream, Statement};
+use alluvium_engine::{CursorInfo, Error, Hold, Statement};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -15,9 +15,9 @@ use pgwire::api::portal::Format;
 
 use crate::extended::{NAMES_MAX, Portal, no_portal};
 use crate::failure::{Failure, Stop, state};
-use crate::rows::{Batches, Rows, cancelled, check_hold, fields};
+use crate::rows::{Batches, Rows, check_hold, fields};
 use crate::session::{Block, Session};
-use crate::statement::{Outcome, done, no_transaction};
+use crate::statement::{Outcome, Started, done, no_transaction};
 
 /// The maximum number of `WITH HOLD` cursors in a session. Each keeps about 8 MiB in memory.
 const HOLDABLE_MAX: usize = 64;
@@ -154,11 +154,6 @@ pub(crate) fn duplicate_cursor(name: &str) -> Failure {
 }
 
 impl Session {
-    /// Returns the claim on the result of a query. System tables quote values of any table.
-    pub(crate) fn hold(&self, sql: &Statement, result: &QueryStream) -> Hold {
-        self.node.hold((!sql.mentions("system")).then_some(result))
-    }
-
     /// Runs a `DECLARE`, of which `query` is a part.
     pub(crate) async fn declare(
         &mut self,
@@ -177,17 +172,10 @@ impl Session {
         self.cursors.check_limits(is_holdable)?;
         self.check_room(sql.text().len())?;
         let (statement, created_ms) = (sql.text().to_owned(), self.node.wall_ms());
-        let (result, mut cancellation) = self.start_query(&sql.with_text(query)).await?;
-        let (schema, hold) = (result.schema(), self.hold(sql, &result));
+        let Started { schema, batches, hold, .. } =
+            self.start_query(&sql.with_text(query), is_holdable).await?;
         // Rejects a column that has no PostgreSQL type.
         fields(&schema, &Format::UnifiedText)?;
-        let batches = match is_holdable {
-            true => tokio::select! {
-                batches = self.node.materialize(result) => hold.guard(batches?),
-                () = cancellation.wait() => return Err(cancelled().into()),
-            },
-            false => result.boxed(),
-        };
         let source = Arc::new(Mutex::new(Some(Source { rest: None, batches: batches.fuse() })));
         let info = CursorInfo { statement, is_holdable, is_binary, created_ms };
         self.cursors.0.insert(name.to_owned(), Cursor { info, hold, schema, savepoints, source });

@@ -4,7 +4,7 @@
 //! discarded until the client's next `Sync`.
 
 use alluvium_engine::Statement;
-use alluvium_engine::{Control, Dialect, Literal, Modes, is_transactional, statements};
+use alluvium_engine::{Class, Control, Dialect, Literal, Modes, statements};
 use arrow::datatypes::SchemaRef;
 use pgwire::api::Type;
 use pgwire::api::portal::{Format, Portal as Bound};
@@ -43,7 +43,7 @@ pub(crate) struct Prepared {
     /// Whether its portals share the tokens and the tree of `statement`.
     is_cached: bool,
     /// The kind of statement, or `None` for an empty query string.
-    what: Option<Control>,
+    class: Option<Class>,
     parameters: Vec<Type>,
     /// The dialect in which it was described.
     dialect: Dialect,
@@ -118,10 +118,10 @@ impl Session {
             return Err(Failure::new("53000", message).into());
         }
         let declared = Vec::from_iter(parse.type_oids.iter().map(|oid| types::from_oid(*oid)));
-        let spoken = statements(&text).map_err(|error| Failure::of_text(&error.into(), &text))?;
-        let mut prepared = match spoken.as_slice() {
+        let script = statements(&text).map_err(|error| Failure::of_text(&error.into(), &text))?;
+        let mut prepared = match script.as_slice() {
             [] => Prepared::default(),
-            [only] => self.prepare(&only.text, &only.what, &declared).await?,
+            [(statement, class)] => self.prepare(statement, class, &declared).await?,
             [_, _, ..] => {
                 let message = "a prepared statement cannot contain multiple statements";
                 return Err(Failure::new(state::SYNTAX, message).into());
@@ -136,35 +136,34 @@ impl Session {
         Ok(self.feed(PgWireBackendMessage::ParseComplete(ParseComplete::new())).await?)
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no columns")]
     async fn prepare(
         &mut self,
-        text: &str,
-        what: &Control,
+        statement: &Statement,
+        class: &Class,
         declared: &[Option<Type>],
     ) -> Result<Prepared, Stop> {
-        let (statement, dialect) = (Statement::from(text), self.mode()?.dialect);
+        let (text, dialect) = (statement.text(), self.mode()?.dialect);
         let prepared = |parameters, columns| Prepared {
             unknown_types: Vec::new(),
             statement: statement.clone(),
-            what: Some(what.clone()),
+            class: Some(class.clone()),
             parameters,
             dialect,
             columns,
             ..Prepared::default()
         };
         let count = || statement.open_parameters().map_err(|it| Failure::of_text(&it.into(), text));
-        let planned = match what {
-            Control::Question | Control::Change => statement.clone(),
-            Control::Declare { question, .. } if 0 < count()? => question.into(),
-            Control::Show { name } => {
+        let planned = match class {
+            Class::Query | Class::Change => statement.clone(),
+            Class::Session(Control::Declare { query, .. }) if 0 < count()? => query.into(),
+            Class::Session(Control::Show { name }) => {
                 let (name, _) = self.shown(name)?;
                 return Ok(prepared(Vec::new(), Some(text_schema(&name))));
             }
-            Control::Fetch { name, .. } => {
+            Class::Session(Control::Fetch { name, .. }) => {
                 return Ok(prepared(Vec::new(), self.result_of(name)?.0));
             }
-            _ => return Ok(prepared(Vec::new(), None)),
+            Class::Session(_) => return Ok(prepared(Vec::new(), None)),
         };
         let told = |(index, declared): (usize, &Option<Type>)| {
             typed_parameter(index, declared.as_ref()?, dialect)
@@ -188,10 +187,7 @@ impl Session {
             declared.filter(|declared| *declared != Type::UNKNOWN).or_else(|| inferred(place))
         };
         let parameters = (0..count).map(|place| parameter(place).unwrap_or(Type::TEXT)).collect();
-        Ok(prepared(
-            parameters,
-            described.columns.filter(|_| !matches!(what, Control::Declare { .. })),
-        ))
+        Ok(prepared(parameters, described.columns.filter(|_| !matches!(class, Class::Session(_)))))
     }
 
     async fn bind(&mut self, bound: &Bind) -> Result<(), Stop> {
@@ -290,7 +286,7 @@ impl Session {
             return Box::pin(self.execute_cursor(&name, most)).await;
         };
         if let Progress::Bound = portal.progress {
-            let Some(what) = portal.prepared.what.clone() else {
+            let Some(class) = portal.prepared.class.clone() else {
                 let empty = PgWireBackendMessage::EmptyQueryResponse(EmptyQueryResponse::new());
                 return Ok(self.feed(empty).await?);
             };
@@ -298,13 +294,13 @@ impl Session {
             let statement = &portal.statement;
             if matches!(self.block, Block::None)
                 && !self.is_synced()
-                && (matches!(what, Control::Change) && is_transactional(statement.text())
-                    || matches!(what, Control::Question) && statement.takes_advisory_lock())
+                && (class == Class::Change && statement.is_transactional()
+                    || class == Class::Query && statement.takes_advisory_lock())
             {
                 Box::pin(self.begin(&Modes::default(), true)).await?;
             }
             let told = (portal.prepared.columns.as_ref(), &portal.format);
-            portal.progress = match Box::pin(self.run(&portal.statement, &what, told)).await? {
+            portal.progress = match Box::pin(self.run(&portal.statement, &class, told)).await? {
                 Outcome::Rows { rows, tag } => {
                     let rows = match &portal.prepared.columns {
                         Some(told) => rows.described_as(told, &portal.format)?,

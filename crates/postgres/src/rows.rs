@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use alluvium_engine::{Error, Hold, QueryError, QueryStream, Returned, text_format};
+use alluvium_engine::{Error, Hold, QueryError, Returned, text_format};
 use arrow::array::{Array as _, ArrayRef, RecordBatch, StringArray};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
@@ -79,16 +79,6 @@ pub(crate) fn text_schema(name: &str) -> SchemaRef {
 }
 
 impl Rows {
-    /// Returns the rows of a query.
-    pub(crate) fn of(
-        answer: QueryStream,
-        format: &Format,
-        cancelled: Cancelled,
-    ) -> Result<Self, Failure> {
-        let fields = fields(&answer.schema(), format)?;
-        Ok(Self::new((answer.schema(), fields), answer.boxed(), cancelled))
-    }
-
     /// Returns the rows of a write's `RETURNING` clause.
     pub(crate) fn returned(
         rows: Returned,

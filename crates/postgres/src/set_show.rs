@@ -6,7 +6,7 @@ use alluvium_engine::Statement;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alluvium_engine::{Error, Isolation, Modes, Setting, settings_within};
+use alluvium_engine::{Discard, Isolation, Modes, Setting};
 use pgwire::error::PgWireError;
 
 use crate::failure::{Failure, Stop, state};
@@ -16,8 +16,6 @@ use crate::statement::{Outcome, done};
 
 /// The server version reported to `pg_dump`, which refuses a server that is newer than itself.
 const PG_DUMP_VERSION: &str = "14.0";
-/// The functions and views through which a query accesses the session.
-const WITHIN: [&str; 4] = ["current_setting", "pg_cursors", "pg_settings", "set_config"];
 
 impl Session {
     /// Changes a setting. `name` must be lowercase.
@@ -84,30 +82,32 @@ impl Session {
     }
 
     /// Runs `DISCARD`, which with `ALL` returns the session to its state after startup.
-    pub(crate) async fn discard(&mut self, text: &str) -> Result<Outcome, Stop> {
-        let target = alluvium_engine::discarded(text);
-        let target =
-            target.as_deref().map_or("ALL", |it| if it == "TEMPORARY" { "TEMP" } else { it });
-        let tag = format!("DISCARD {target}");
-        if matches!(target, "ALL" | "SEQUENCES") {
+    pub(crate) async fn discard(&mut self, target: Discard) -> Result<Outcome, Stop> {
+        let tag = match target {
+            Discard::All => "DISCARD ALL",
+            Discard::Plans => "DISCARD PLANS",
+            Discard::Sequences => "DISCARD SEQUENCES",
+            Discard::Temp => "DISCARD TEMP",
+        };
+        if matches!(target, Discard::All | Discard::Sequences) {
             self.node.forget_sequence_values();
         }
         // A session caches no plans.
-        if !matches!(target, "ALL" | "TEMP") {
-            return done(&tag);
+        if !matches!(target, Discard::All | Discard::Temp) {
+            return done(tag);
         }
         if matches!(&self.block, Block::Open(open) if !open.is_implicit) {
             let message = format!("{tag} cannot run inside a transaction block");
             return Err(Failure::new(state::ACTIVE_TRANSACTION, message).into());
         }
         self.node.drop_temporary_tables();
-        if target == "ALL" {
+        if target == Discard::All {
             self.node.release_advisory_locks(true).await;
             self.cursors.close_all();
             self.prepared.clear();
             self.settings.reset();
         }
-        done(&tag)
+        done(tag)
     }
 
     /// Sets the modes of the current transaction, or with `is_for_all` the defaults for later ones.
@@ -155,35 +155,42 @@ impl Session {
         Ok((name.to_owned(), value.to_owned()))
     }
 
-    /// Applies the `set_config` calls of a query. Returns the settings from before those calls, if
-    /// the query or the planner needs them.
-    pub(crate) fn set_within(
-        &mut self,
+    /// Returns the settings of the session, if a query or the planner needs them.
+    pub(crate) fn settings_for(
+        &self,
         query: &Statement,
     ) -> Result<Option<Arc<BTreeMap<String, String>>>, Failure> {
+        let reads_cursors = query.reads(&["pg_cursors"]);
         // Any query can reach `nextval` through a view.
-        if !self.is_read_only()
-            && !self.settings.affect_plans()
-            && !WITHIN.iter().any(|name| query.mentions(name))
-        {
+        let is_needed = self.is_read_only()
+            || self.settings.affect_plans()
+            || reads_cursors
+            || query.reads(&["pg_settings"])
+            || query.calls(&["current_setting", "set_config"]);
+        if !is_needed {
             return Ok(None);
         }
         let mut found =
             names().map(|name| self.shown(name)).collect::<Result<BTreeMap<_, _>, _>>()?;
-        if query.mentions("pg_cursors") {
+        if reads_cursors {
             self.cursors.add_to(&mut found);
         }
-        let calls =
-            query.mentions("set_config").then(|| settings_within(&query.text_with_values()?));
-        for Setting { name, value, is_local } in
-            calls.transpose().map_err(Error::from)?.unwrap_or_default()
-        {
-            self.set(&name, value.as_deref(), is_local)?;
+        Ok(Some(Arc::new(found)))
+    }
+
+    /// Applies the calls of `set_config` that a query has made: all of them, or none.
+    pub(crate) fn apply(&mut self, calls: Vec<Setting>) -> Result<(), Failure> {
+        let before = self.settings.clone();
+        for Setting { name, value, is_local } in calls {
+            if let Err(failure) = self.set(&name, value.as_deref(), is_local) {
+                self.settings = before;
+                return Err(failure);
+            }
         }
         if matches!(self.block, Block::None) {
             self.settings.end_local();
         }
-        Ok(Some(Arc::new(found)))
+        Ok(())
     }
 }
 

@@ -3,7 +3,7 @@
 //! Invariant: several writes in one query string form one transaction, so the string is not applied
 //! partially.
 
-use alluvium_engine::{Control, Modes, statements};
+use alluvium_engine::{Class, Modes, Statement, statements};
 use pgwire::api::portal::Format;
 use pgwire::messages::PgWireBackendMessage;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
@@ -15,25 +15,24 @@ use crate::statement::Outcome;
 impl Session {
     /// Runs the query string of a `Query` message and sends the results.
     pub(crate) async fn simple(&mut self, text: &str) -> Result<(), Stop> {
-        let spoken = statements(text).map_err(|error| Failure::of_text(&error.into(), text))?;
-        if spoken.is_empty() {
+        let script = statements(text).map_err(|error| Failure::of_text(&error.into(), text))?;
+        if script.is_empty() {
             let empty = PgWireBackendMessage::EmptyQueryResponse(EmptyQueryResponse::new());
             return Ok(self.feed(empty).await?);
         }
-        let last = spoken.len() - 1;
-        for (place, statement) in spoken.iter().enumerate() {
-            let is_plain = matches!(statement.what, Control::Question | Control::Change);
+        let last = script.len() - 1;
+        for (place, (sql, class)) in script.iter().enumerate() {
+            let is_plain = matches!(class, Class::Query | Class::Change);
             if place < last && is_plain && matches!(self.block, Block::None) {
                 self.begin(&Modes::default(), true).await?;
             }
-            self.answer(&statement.text, &statement.what, place == last).await?;
+            self.answer(sql, class, place == last).await?;
         }
         Ok(())
     }
 
-    async fn answer(&mut self, text: &str, what: &Control, is_last: bool) -> Result<(), Stop> {
-        let tag = match Box::pin(self.run(&text.into(), what, (None, &Format::UnifiedText))).await?
-        {
+    async fn answer(&mut self, sql: &Statement, class: &Class, is_last: bool) -> Result<(), Stop> {
+        let tag = match Box::pin(self.run(sql, class, (None, &Format::UnifiedText))).await? {
             Outcome::Rows { mut rows, tag } => {
                 self.feed(PgWireBackendMessage::RowDescription(rows.description())).await?;
                 self.send(&mut rows, None).await?;

@@ -4,13 +4,14 @@
 //! accepts only `COMMIT`, `ROLLBACK` and `ROLLBACK TO SAVEPOINT`.
 
 use alluvium_engine::Statement;
-use alluvium_engine::{Control, Error, Executed, Modes, QueryStream, Returned, SqlOptions};
+use alluvium_engine::{Class, Control, Error, Executed, Hold, Modes, Returned, SqlOptions};
 use arrow::datatypes::SchemaRef;
+use futures::StreamExt as _;
 use pgwire::api::portal::Format;
 
 use crate::cancel::Cancelled;
 use crate::failure::{Failure, Stop, state};
-use crate::rows::{Rows, cancelled, check_returned};
+use crate::rows::{Batches, Rows, cancelled, check_returned, fields};
 use crate::session::{Block, Open, Session, idle};
 use crate::settings::Settings;
 
@@ -27,6 +28,16 @@ pub(crate) enum Outcome {
     Done(String),
 }
 
+/// A query whose rows have not been sent.
+pub(crate) struct Started {
+    pub(crate) schema: SchemaRef,
+    pub(crate) batches: Batches,
+    /// The claim on its rows, which an erasure revokes.
+    pub(crate) hold: Hold,
+    /// The signal that cancels the statement.
+    pub(crate) cancellation: Cancelled,
+}
+
 pub(crate) fn done(tag: &str) -> Result<Outcome, Stop> {
     Ok(Outcome::Done(tag.to_owned()))
 }
@@ -37,42 +48,57 @@ impl Session {
     pub(crate) async fn run(
         &mut self,
         sql: &Statement,
-        what: &Control,
+        class: &Class,
         (told, format): (Option<&SchemaRef>, &Format),
     ) -> Result<Outcome, Stop> {
-        let ends = matches!(what, Control::Commit | Control::Rollback | Control::RollbackTo(_));
+        let ends = matches!(
+            class,
+            Class::Session(Control::Commit | Control::Rollback | Control::RollbackTo(_))
+        );
         if matches!(self.block, Block::Failed(_)) && !ends {
             return Err(failed_transaction().into());
         }
         self.sync_names();
         self.end_transaction_locks().await;
-        if !matches!(what, Control::Rollback) {
+        if *class != Class::Session(Control::Rollback) {
             self.node.confirm_advisory_locks().await?;
         }
-        match what {
-            Control::LockShared => done("LOCK TABLE"),
-            Control::SetConstraints => done("SET CONSTRAINTS"),
-            Control::Question => {
-                Ok(Outcome::Rows { rows: self.ask(sql, format).await?, tag: "SELECT" })
-            }
-            Control::Change => {
+        match class {
+            Class::Query => Ok(Outcome::Rows { rows: self.ask(sql, format).await?, tag: "SELECT" }),
+            Class::Change => {
                 let changed = Box::pin(self.change(sql, (told, format))).await;
                 self.send_notices(changed.is_ok()).await?;
                 self.answer_of(changed?, format)
             }
+            // Only a prepared statement was described, and has the format of a `Bind`.
+            Class::Session(what) => self.control(sql, what, format, told.is_some()).await,
+        }
+    }
+
+    /// Runs a statement that concerns only the session.
+    async fn control(
+        &mut self,
+        sql: &Statement,
+        what: &Control,
+        format: &Format,
+        is_prepared: bool,
+    ) -> Result<Outcome, Stop> {
+        match what {
+            Control::LockShared => done("LOCK TABLE"),
+            Control::SetConstraints => done("SET CONSTRAINTS"),
             Control::Begin(modes) => Box::pin(self.begin_block(modes)).await,
             Control::Commit => Box::pin(self.commit()).await,
             Control::Rollback => self.roll_back(),
             Control::Savepoint(_) | Control::Release(_) | Control::RollbackTo(_) => {
                 self.savepoint(what)
             }
-            Control::Declare { name, question, is_binary, is_holdable } => {
-                Box::pin(self.declare((sql, question.as_str()), name, (*is_binary, *is_holdable)))
+            Control::Declare { name, query, is_binary, is_holdable } => {
+                Box::pin(self.declare((sql, query.as_str()), name, (*is_binary, *is_holdable)))
                     .await
             }
             Control::Fetch { name, count } => {
-                // Only a prepared `FETCH` was described. The format of its `Bind` takes precedence.
-                let rows = self.fetch(name, *count, told.map(|_| format)).await?;
+                // The format of a `Bind` takes precedence over that of the cursor.
+                let rows = self.fetch(name, *count, is_prepared.then_some(format)).await?;
                 Ok(Outcome::Rows { rows, tag: "FETCH" })
             }
             Control::Move { name, count } => Box::pin(self.skip(name, *count)).await,
@@ -97,7 +123,7 @@ impl Session {
                 self.prepared.clear();
                 done("DEALLOCATE ALL")
             }
-            Control::Discard => self.discard(sql.text()).await,
+            Control::Discard(target) => self.discard(*target).await,
             Control::ResetAll => self.reset_all(),
             Control::Unlisten => done("UNLISTEN"),
         }
@@ -128,19 +154,20 @@ impl Session {
 
     /// Starts a query. Its rows are read as they are sent.
     pub(crate) async fn ask(&mut self, sql: &Statement, format: &Format) -> Result<Rows, Stop> {
-        let (answer, cancellation) = self.start_query(sql).await?;
-        let hold = self.hold(sql, &answer);
-        Ok(Rows::of(answer, format, cancellation)?.held(hold).in_mode(self.mode()?))
+        let Started { schema, batches, hold, cancellation } = self.start_query(sql, false).await?;
+        let fields = fields(&schema, format)?;
+        Ok(Rows::new((schema, fields), batches, cancellation).held(hold).in_mode(self.mode()?))
     }
 
-    /// Plans a query. Returns its result, and the signal that cancels the statement.
+    /// Plans a query. With `materializes`, or if it changes a setting, runs it to its end.
     pub(crate) async fn start_query(
         &mut self,
         sql: &Statement,
-    ) -> Result<(QueryStream, Cancelled), Stop> {
+        materializes: bool,
+    ) -> Result<Started, Stop> {
         // A session can lower the node's statement timeout, but not raise it.
         let timeout = self.settings.timeout().map(|own| own.min(self.node.statement_timeout()));
-        let settings = self.set_within(sql)?;
+        let settings = self.settings_for(sql)?;
         let row_limit = self.node.row_limit(None);
         let options = SqlOptions { timeout, settings, row_limit, ..SqlOptions::default() };
         let mut cancellation = self.cancel_key.statement();
@@ -157,7 +184,20 @@ impl Session {
             answer = asked => answer.map_err(|error| Failure::of_text(&error, sql.text()))?,
             () = cancellation.wait() => return Err(cancelled().into()),
         };
-        Ok((answer, cancellation))
+        // System tables quote values of any table.
+        let hold = self.node.hold((!sql.reads(&["system"])).then_some(&answer));
+        let (schema, calls) = (answer.schema(), answer.setting_calls());
+        let batches = if materializes || sql.calls(&["set_config"]) {
+            let batches = tokio::select! {
+                batches = self.node.materialize(answer) => batches?,
+                () = cancellation.wait() => return Err(cancelled().into()),
+            };
+            self.apply(calls.take())?;
+            hold.guard(batches)
+        } else {
+            answer.boxed()
+        };
+        Ok(Started { schema, batches, hold, cancellation })
     }
 
     /// Fails if the transaction is read-only.

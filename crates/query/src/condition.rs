@@ -3,8 +3,8 @@
 //! It must be immutable: it has the same value for a row on every node and at any time.
 
 use crate::mode::SqlMode;
-use crate::parse::statement::Statement;
 use crate::semantics::Typing;
+use crate::sql::Statement;
 use datafusion::common::tree_node::TreeNode as _;
 use datafusion::logical_expr::ExprSchemable as _;
 use std::collections::BTreeMap;
@@ -19,11 +19,12 @@ use datafusion::logical_expr::{Expr, Volatility};
 use datafusion::sql::sqlparser::ast;
 
 use alluvium_rows::formatted::marked;
+use alluvium_sql::parser::{self, parse_predicate};
 use alluvium_types::TextFormat;
 
 use crate::error::{Error, PredicateFault};
-use crate::parse::{Names, has_subquery, precedence, unsupported};
 use crate::semantics::typed_expr;
+use alluvium_sql::syntax::{Names, has_subquery, precedence};
 
 /// Marks the text columns that have a format.
 pub(crate) fn with_marks(
@@ -59,11 +60,16 @@ pub(crate) fn condition(
     marked: Schema,
     written: &Statement,
 ) -> Result<Expr, DataFusionError> {
-    row_value((state, mode), (columns, marked), written.condition()?, |data_type| {
-        let data_type = (!matches!(data_type, DataType::Boolean | DataType::Null))
-            .then(|| alluvium_rows::schema::type_name(data_type))?;
-        Some(PredicateFault::NotBoolean { data_type })
-    })
+    row_value(
+        (state, mode),
+        (columns, marked),
+        parse_predicate(written.text()).map_err(Error::from)?.expr,
+        |data_type| {
+            let data_type = (!matches!(data_type, DataType::Boolean | DataType::Null))
+                .then(|| alluvium_rows::schema::type_name(data_type))?;
+            Some(PredicateFault::NotBoolean { data_type })
+        },
+    )
 }
 
 /// Plans an immutable value of a row. `marked` has the columns with their formats.
@@ -124,5 +130,5 @@ fn fault_of_part(part: &Expr) -> Option<PredicateFault> {
 
 /// Refuses unsupported clauses. Those of a view were checked at its creation.
 pub(crate) fn check_clauses(written: &Statement) -> Result<(), Error> {
-    unsupported::check(&written.condition()?)
+    Ok(parser::check_clauses(&parse_predicate(written.text())?.expr)?)
 }

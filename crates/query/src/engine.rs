@@ -3,10 +3,8 @@
 //! Every part of a statement is read as of the request's log index, or of an earlier one that the
 //! statement names with `AS OF`.
 
-use crate::parse::as_of::require_offsets;
-use crate::parse::locking::may_lock;
-use crate::parse::statement::Statement;
 use crate::scan::local_files::FileOpener;
+use crate::sql::Statement;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +12,8 @@ use std::time::Duration;
 use datafusion::arrow::datatypes::SchemaRef;
 use tokio::sync::oneshot;
 
+use alluvium_sql::parser::keyed::KeyFilter;
+use alluvium_sql::syntax::SYSTEM;
 use alluvium_state_machine::Previewed;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::Spawner;
@@ -32,7 +32,6 @@ use crate::distributed::cluster::Hub;
 use crate::error::Error;
 use crate::exec::admission::AdmissionQueue;
 use crate::exec::planning_thread::on_planning_thread;
-use crate::exec::query_class::is_streaming;
 use crate::exec::registry::{Registration, RunningQueries, RunningQuery};
 use crate::exec::slot::{PoolCell, Slot};
 use crate::exec::stream::{Limits, QueryStream, Running};
@@ -50,7 +49,6 @@ use crate::snapshot::{DatasetAt, SharedView};
 use crate::sources::Sources;
 use crate::spill::SpillDirectory;
 use crate::statement::describe::Described;
-use crate::statement::key_filter::KeyFilter;
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
 use crate::tombstones::Resolver;
@@ -163,8 +161,9 @@ impl Lane {
     }
 }
 
+/// Returns whether a statement lists or cancels running queries.
 fn is_monitoring(sql: &Statement) -> bool {
-    registry::NAMES.iter().any(|name| name.split('.').all(|part| sql.mentions(part)))
+    sql.reads(&[SYSTEM, "queries"]) || sql.calls(&["cancel_query", "pg_cancel_backend"])
 }
 
 impl std::fmt::Debug for QueryEngine {
@@ -252,12 +251,12 @@ impl QueryEngine {
         self
     }
 
-    /// Returns where a statement runs. One that only looks as if it were about running queries keeps nobody but these waiting.
+    /// Returns where a statement runs.
     fn lane_of(&self, sql: &Statement) -> &Lane {
         if is_monitoring(sql) {
             return &self.monitoring;
         }
-        match is_streaming(sql, |function| self.planner.session.is_aggregate(function)) {
+        match sql.is_streaming(|function| self.planner.session.is_aggregate(function)) {
             true => &self.streaming,
             false => &self.lane,
         }
@@ -281,10 +280,10 @@ impl QueryEngine {
         request: QueryRequest,
     ) -> Result<QueryStream, Error> {
         if request.pending.zone.is_some() {
-            require_offsets(sql.words())?;
+            sql.sql().require_offsets()?;
         }
         // A lookup does not pay for choosing a lane, unless it has to be planned after all.
-        let filter = KeyFilter::of_query(sql).filter(|_| !is_monitoring(sql) && !may_lock(sql));
+        let filter = sql.written().and_then(KeyFilter::of_query).filter(|_| !is_monitoring(sql));
         let chosen = filter.is_none().then(|| self.lane_of(sql));
         let lane = chosen.unwrap_or(&self.streaming);
         let default = Duration::from_millis(self.config.default_timeout_ms);

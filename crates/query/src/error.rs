@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
 
+use alluvium_sql::parser;
 use alluvium_state_machine::ViewError;
 use alluvium_types::{ErrorKind, LogIndex, Role};
 
@@ -430,6 +431,22 @@ impl Error {
 
     pub(crate) fn tombstones(dataset: &str, source: alluvium_rows::Error) -> Self {
         Self::Tombstones { dataset: dataset.to_owned(), source: Arc::new(source) }
+    }
+}
+
+impl From<parser::Error> for Error {
+    fn from(error: parser::Error) -> Self {
+        use parser::Error as Own;
+        match error {
+            Own::Syntax { message, line, column } => Self::Syntax { message, line, column },
+            Own::InvalidVersion { line, column } => Self::AsOfNotAnIndex { line, column },
+            Own::NotAQuery { statement } => Self::NotAQuery { statement },
+            Own::NotSupported { what } => Self::NotSupported { what },
+            Own::InvalidStatement { message } => Self::InvalidStatement { message },
+            Own::ParameterMissing { number } => Self::ParameterMissing { number },
+            Own::StatementCount { count } => Self::StatementCount { count },
+            Own::TooComplex { what, value, limit } => Self::TooComplex { what, value, limit },
+        }
     }
 }
 

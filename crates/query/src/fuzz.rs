@@ -6,6 +6,7 @@ use crate::mode::SqlMode;
 use std::panic::resume_unwind;
 use std::sync::{Arc, OnceLock};
 
+use alluvium_sql::parser::{Class, Sql, Statement, split};
 use alluvium_stdx::spawn::deep_thread;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use datafusion::execution::SessionStateBuilder;
@@ -13,12 +14,10 @@ use datafusion::execution::context::SessionState;
 use datafusion::prelude::SessionConfig;
 
 use crate::condition::{check_clauses, condition};
-use crate::control::statements;
 use crate::exec::planning_thread::STACK_BYTES;
-use crate::parse::{Names, Parsed};
-use crate::statement::ParsedChange;
+use alluvium_sql::syntax::Names;
 
-/// Reads a text as what a connection says, as a question, and as a statement that changes something.
+/// Splits a text as a connection does, and parses it as one statement.
 ///
 /// # Panics
 /// When reading does, or a statement is not a part of the text that it was cut from.
@@ -26,12 +25,16 @@ use crate::statement::ParsedChange;
 pub fn statement(bytes: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(bytes) else { return false };
     // Connections cut texts on the stack of their task, before anybody plans.
-    let spoken = statements(text).unwrap_or_default();
-    assert!(spoken.iter().all(|spoken| text.contains(&spoken.text)), "a statement was made up");
-    planned(text, |text| {
-        let names = Names::default();
-        let is_question = Parsed::new(text).and_then(|parsed| parsed.resolve(&names)).is_ok();
-        is_question || ParsedChange::new(&text.into()).is_ok()
+    for (sql, class) in split(text).unwrap_or_default() {
+        let is_show_all = class == Class::Query && text.to_lowercase().contains("show");
+        assert!(text.contains(&**sql.text()) || is_show_all, "a statement was made up");
+    }
+    planned(text, |text| match Sql::from(text).parse() {
+        Ok(Statement::Query(mut query)) => {
+            Names::default().fold(&mut query.body);
+            true
+        }
+        parsed => parsed.is_ok(),
     })
 }
 

@@ -1,4 +1,4 @@
-//! SQL on DataFusion: parses, plans and runs a statement at one log index.
+//! SQL on DataFusion: plans and runs a statement at one log index.
 //!
 //! A query reads data files, whose bytes are verified as they are read, and unsealed rows from the
 //! log, minus the rows that tombstones hide. Planning reads only metadata and the rows of keys. The crate writes nothing
@@ -20,9 +20,6 @@ pub mod fuzz;
 
 // DML, DDL, `GRANT` and other changes; prepared statements.
 mod statement;
-
-// Transaction control, settings, cursors and `COPY`.
-mod control;
 
 // From the text of a query to a running plan.
 mod plan;
@@ -116,8 +113,8 @@ mod functions;
 
 pub mod vector;
 
-// Tokens, syntax trees, identifiers and parameters.
-mod parse;
+// A statement between the layers.
+mod sql;
 
 // The dialect and the time zone.
 mod mode;
@@ -135,15 +132,16 @@ mod metrics;
 // Errors, their messages and their SQLSTATEs.
 mod error;
 
+pub use alluvium_sql::parser::ddl::{AccessStatement, Password};
+pub use alluvium_sql::parser::session::{
+    Control, Copy, CopyColumns, CopyFormat, CopyRows, CopyTable, Discard, Modes,
+};
+pub use alluvium_sql::parser::{Class, Fragment, Literal, compose};
 pub use alluvium_sql::statement::{Action, ActionKind, EXISTING_TABLE, PROPOSED_TABLE};
 pub use catalog::postgres::cursors::CursorInfo;
 pub use catalog::postgres::types::sql_type_name;
 pub use changes::cursor::FeedCursor;
 pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
-pub use control::{
-    Control, Copy, CopyColumns, CopyFormat, CopyRows, Modes, Setting, Spoken, discarded,
-    is_transactional, settings_within, statements,
-};
 pub use distributed::cluster::{
     Cluster, Connection, Request as PeerRequest, Response as PeerResponse,
 };
@@ -156,9 +154,6 @@ pub use identity::table_reference;
 pub use key_lookup::LOOKUP_UNSEALED_ROWS_MAX;
 pub use metrics::{CacheBytes, CacheReads, Events, Seconds, Timings, seconds};
 pub use mode::{Distribution, SqlMode, TextStyle};
-pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};
-pub use parse::statement::Statement;
-pub use parse::{check_condition, is_change};
 pub use plan::formula::Formula;
 pub use request::{CancelToken, Cancelled, QueryRequest};
 pub use scan::local_files::{FileBatches, FileOpener, LocalFile};
@@ -171,6 +166,7 @@ pub use spill::hash_join::{HashJoin, Pairing};
 pub use spill::hashes::Hashes;
 pub use spill::spool::Spool;
 pub use spill::{Spill, SpillDirectory, threshold};
+pub use sql::{Statement, is_change, statements};
 pub use statement::checks::{CHECKED_TABLE, violations, violations_with};
 pub use statement::clones::{CatalogStatement, NewClone};
 pub use statement::create_table::{bound_columns, storable};
@@ -178,7 +174,6 @@ pub use statement::ddl::{Ddl, DdlAction, NewSequence, Reshaping, TableDefinition
 pub use statement::defaults::Defaults;
 pub use statement::delete_keys::ResolvedKeys;
 pub use statement::describe::Described;
-pub use statement::grants::{AccessStatement, Password};
 pub use statement::history::{HistoryStatement, Restore};
 pub use statement::index::tuning::{EVALUATION_COLUMNS, evaluated_key};
 pub use statement::index::{IndexStatement, Missed};
@@ -188,5 +183,5 @@ pub use statement::scans::Scan;
 pub use statement::view_sql::NewView;
 pub use statement::writes::{Modification, NewRows, Returning, Step, Work};
 pub use statement::{Change, NewTable};
-pub use stats::{LockedRows, QueryStats};
+pub use stats::{LockedRows, QueryStats, Setting, SettingCalls};
 pub use system::{failure_rows, failures_in};

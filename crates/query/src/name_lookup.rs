@@ -16,13 +16,13 @@ use alluvium_types::{DatasetKey, DatasetName, Field, Footing, LogIndex, Object, 
 use crate::cache::results::Versions;
 use crate::error::{Error, nearest, unsupported};
 use crate::identity::{key_named, referenced, table_at};
-use crate::parse::{MAIN, Names, Relation, Version, VersionedName};
 use crate::scan::DatasetTable;
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::sequences;
 use crate::snapshot::DatasetAt;
 use crate::view::ViewAt;
+use alluvium_sql::syntax::{MAIN, Names, Relation, Version, VersionedName};
 
 /// Returns the names that a statement over these tables may mean.
 pub(crate) fn names_in(relations: &[Relation], scope: &QueryScope) -> Result<Names, Error> {

@@ -9,8 +9,8 @@ use alluvium_state_machine::catalog;
 use alluvium_types::TEMPORARY_SCHEMA;
 
 use crate::error::{Error, unsupported};
-use crate::parse::{CATALOG, MAIN, Relation, SYSTEM, is_main, normalized};
 use crate::scope::QueryScope;
+use alluvium_sql::syntax::{CATALOG, MAIN, Relation, SYSTEM, is_main, normalized};
 
 /// Returns whether a schema is one of those that describe the server.
 pub(crate) fn is_built_in(schema: &str) -> bool {

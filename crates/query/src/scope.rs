@@ -2,9 +2,9 @@
 
 use crate::cache::file_statistics::FileStatistics;
 use crate::mode::SqlMode;
-use crate::parse::statement::Statement;
 use crate::snapshot::uncommitted::IntermediateTable;
-use datafusion::sql::sqlparser::ast::Query;
+use crate::sql::Statement;
+use alluvium_sql::parser::{self, Sql};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -28,7 +28,6 @@ use crate::cancellation::CancelFlag;
 use crate::error::{Error, unsupported};
 use crate::exec::registry::RunningQueries;
 use crate::key_lookup::{KeyCaches, Lookup};
-use crate::parse::Version;
 use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::Pending;
 use crate::sources::Sources;
@@ -37,6 +36,7 @@ use crate::spill::spool::Spool;
 use crate::stats::QueryStats;
 use crate::stores::{OpenFile, QueryStores};
 use crate::tombstones::Resolver;
+use alluvium_sql::syntax::Version;
 
 /// What one query shares between its tables.
 #[derive(Clone)]
@@ -104,9 +104,9 @@ pub(crate) struct WithinView {
 }
 
 impl QueryScope {
-    /// Returns a query as a part of the DDL that is being analyzed.
-    pub(crate) fn derive(&self, query: Query) -> Statement {
-        Statement::of_query(&self.text, query)
+    /// Returns a step of the DDL that is being analyzed. It is shown with the text of that.
+    pub(crate) fn statement(&self, tree: impl Into<parser::Statement>) -> Statement {
+        Sql::of_tree(Arc::clone(&self.text), tree).into()
     }
 
     /// Refuses a change of a permanent table's or view's definition to a user who may not know all

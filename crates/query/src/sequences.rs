@@ -11,9 +11,9 @@ use alluvium_state_machine::record::SequenceRecord;
 use alluvium_types::{Role, SequenceId, SequencePosition, TEMPORARY_SCHEMA};
 
 use crate::error::{Error, unsupported};
-use crate::parse::{Relation, normalized};
 use crate::schemas;
 use crate::scope::QueryScope;
+use alluvium_sql::syntax::{Relation, normalized};
 
 pub(crate) type Found = (SequenceId, SequenceRecord);
 

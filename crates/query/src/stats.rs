@@ -1,10 +1,17 @@
 //! What a query has read and returned so far.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use alluvium_types::{DatasetKey, LockMode, LogIndex};
+
+use crate::error::Error;
+
+/// The settings that one query may change, and the bytes of each.
+const SETTINGS_MAX: usize = 256;
+const SETTING_BYTES_MAX: usize = 64 * 1024;
 
 /// What a query did so far. Read it at any time; it is complete when the stream has ended.
 #[derive(Debug, Default)]
@@ -28,6 +35,64 @@ pub struct QueryStats {
     /// By node, if it is distributed.
     shares: Mutex<BTreeMap<u64, Share>>,
     locked: Mutex<Option<LockedRows>>,
+    /// Its calls of `set_config`.
+    pub settings: SettingCalls,
+}
+
+/// A call of `set_config`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Setting {
+    /// The name, in lowercase.
+    pub name: String,
+    /// The value; `None` for the default.
+    pub value: Option<String>,
+    /// Whether it holds only to the end of the transaction.
+    pub is_local: bool,
+}
+
+/// The calls of `set_config` that a query has made, in order.
+#[derive(Debug, Clone, Default)]
+pub struct SettingCalls(
+    // The function adds to it on a query thread, and the connection takes from it afterwards.
+    Arc<Mutex<Vec<Setting>>>,
+);
+
+impl SettingCalls {
+    /// Adds a call in place of an earlier one that it overrides.
+    pub(crate) fn add(&self, call: Setting) -> Result<(), Error> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|it| (&it.name, it.is_local) != (&call.name, call.is_local));
+        let bytes = call.name.len() + call.value.as_ref().map_or(0, String::len);
+        for (what, value, limit) in [
+            ("settings in set_config", all.len() + 1, SETTINGS_MAX),
+            ("bytes in a call of set_config", bytes, SETTING_BYTES_MAX),
+        ] {
+            if limit < value {
+                return Err(Error::TooComplex { what, value, limit });
+            }
+        }
+        all.push(call);
+        Ok(())
+    }
+
+    /// Removes and returns them.
+    #[must_use]
+    pub fn take(&self) -> Vec<Setting> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// Those of one query are equal.
+impl PartialEq for SettingCalls {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for SettingCalls {}
+
+impl Hash for SettingCalls {
+    fn hash<H: Hasher>(&self, _state: &mut H) {}
 }
 
 /// What a query with `FOR UPDATE` or `FOR SHARE` has locked so far.

@@ -20,10 +20,11 @@ use alluvium_types::{DatasetKey, LogIndex, ViewSource};
 use crate::error::Error;
 use crate::identity::{is_live, referenced, source_at, table_at, unmet_since, unmet_use};
 use crate::name_lookup::{TableOrView, qualify, table_not_found};
-use crate::parse::table_calls::TableCall;
-use crate::parse::{MAIN, Relation, normalized, table_name};
 use crate::schemas::stored;
 use crate::scope::{QueryScope, WithinView};
+use alluvium_sql::parser::table_name;
+use alluvium_sql::syntax::table_calls::TableCall;
+use alluvium_sql::syntax::{MAIN, Relation, normalized};
 
 type Provider = Arc<dyn TableProvider>;
 

@@ -13,8 +13,7 @@ use crate::calls::invalid;
 use crate::returned;
 
 /// Returns a statement with the values of an Arrow stream of one row, or of no bytes.
-pub(crate) fn bound(sql: &str, values: &Bytes) -> Result<Statement, Status> {
-    let statement = Statement::from(sql);
+pub(crate) fn bound(statement: Statement, values: &Bytes) -> Result<Statement, Status> {
     if values.is_empty() {
         return Ok(statement);
     }

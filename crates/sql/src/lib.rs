@@ -1,5 +1,6 @@
-//! The SQL binder: from a syntax tree to relational operators without names or correlation.
+//! The SQL front end: from text to relational operators without names or correlation.
 //!
+//! The [`parser`] makes a syntax tree of any statement, and [`syntax`] folds its names.
 //! [`bind_query`] resolves every name to a [`ColumnId`] by PostgreSQL's scope rules, and turns each
 //! correlated subquery into joins. [`bind_write`] does the same for a statement that changes rows.
 //! Both give each column and parameter a [`SqlType`], and refuse a clause that they do not implement.
@@ -18,9 +19,11 @@ mod decorrelate;
 mod error;
 mod expr;
 pub mod markers;
+pub mod parser;
 mod rel;
 mod sql_type;
 pub mod statement;
+pub mod syntax;
 #[cfg(test)]
 mod tests;
 mod types;

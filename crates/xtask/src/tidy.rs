@@ -15,6 +15,7 @@ mod markdown;
 mod names;
 mod references;
 mod size;
+mod sql_tokens;
 mod tuples;
 
 use crate::tree::Tree;
@@ -44,7 +45,7 @@ impl Violation {
 
 type Check = fn(&Tree) -> Vec<Violation>;
 
-const CHECKS: [Check; 13] = [
+const CHECKS: [Check; 14] = [
     size::check,
     tuples::check,
     names::check,
@@ -53,6 +54,7 @@ const CHECKS: [Check; 13] = [
     manifests::check,
     edges::check,
     layers::check,
+    sql_tokens::check,
     invariants::check,
     failpoints::check,
     markdown::check,

@@ -1,7 +1,7 @@
 //! Runs the statements of a script or of the shell, alone or in a transaction, and prints their
 //! results.
 
-use alluvium_engine::{Caller, Control, is_change, statements};
+use alluvium_engine::{Caller, Class, Control, is_change, statements};
 use alluvium_proto::v1;
 use alluvium_proto::v1::admin_client::AdminClient;
 use alluvium_proto::v1::lake_client::LakeClient;
@@ -64,7 +64,8 @@ impl<'a> Session<'a> {
 
     /// Runs one statement. Returns the index, and the rows returned or affected.
     pub(super) async fn run(&mut self, text: &str) -> Result<(u64, u64), Failure> {
-        let what = statements(text).ok().and_then(|mut it| it.pop()).map(|it| it.what);
+        let class = statements(text).ok().and_then(|mut it| it.pop()).map(|it| it.1);
+        let what = if let Some(Class::Session(control)) = class { Some(control) } else { None };
         let (commits, rolls_back) =
             (what == Some(Control::Commit), what == Some(Control::Rollback));
         let request = v1::StatementRequest {

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use alluvium_query::Spool;
-use alluvium_query::{Described, NewView};
+use alluvium_query::{Described, Fragment, NewView, compose};
 use arrow::array::RecordBatch;
 use futures::TryStreamExt as _;
 use futures::stream::BoxStream;
@@ -153,7 +153,7 @@ impl Node {
     ///
     /// # Errors
     /// If the statement is invalid.
-    pub async fn intake(&self, insert: &str) -> Result<Intake, Error> {
+    pub async fn intake(&self, insert: &Statement) -> Result<Intake, Error> {
         self.executor().intake(insert).await
     }
 
@@ -240,11 +240,14 @@ impl Node {
     /// which would stall a rolling upgrade.
     pub async fn require_dialect(&self, caller: &Caller, dialect: Dialect) {
         const RETRY: Duration = Duration::from_millis(100);
-        let statement = format!("ALTER SYSTEM SET dialect = '{}'", dialect.name());
+        let statement = Statement::from(compose(
+            "ALTER SYSTEM SET dialect = {}",
+            [Fragment::string(dialect.name())],
+        ));
         let (awaits, mut failures) = (&self.parts.awaits_dialect, 0_u32);
         awaits.store(true, Ordering::SeqCst);
         while self.dialect().ok() != Some(dialect)
-            && let Err(error) = self.execute(caller, &statement).await
+            && let Err(error) = self.execute_prepared(caller, &statement, |_rows| Ok(())).await
         {
             awaits.store(!matches!(error, Error::FormatTooOld { .. }), Ordering::SeqCst);
             failures = failures.saturating_add(1);

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use alluvium_query::SearchTarget;
+use alluvium_query::{Fragment, SearchTarget, Statement, compose};
 use alluvium_types::Role;
 
 use super::profiles::Scope;
-use super::request::{identifier, literal};
 use super::{Search, Searcher, columns};
 use crate::api::SqlOptions;
 use crate::error::{Error, SearchFault};
@@ -59,7 +58,7 @@ impl Searcher {
         mut options: SqlOptions,
     ) -> Result<QueryStream, Error> {
         let plan = search.plan(&target, scope.has_profile)?;
-        let text = match (&search.vector, plan.vector_column()) {
+        let sql = match (&search.vector, plan.vector_column()) {
             (Some(vector), _) => plan.sql(vector),
             (None, None) => plan.sql(&[]),
             (None, column) => plan.sql(
@@ -75,7 +74,7 @@ impl Searcher {
             ),
         };
         search.set(Arc::make_mut(options.settings.get_or_insert_default()));
-        self.run(&text, options).await
+        self.run(&sql, options).await
     }
 
     pub(crate) async fn document(
@@ -88,10 +87,9 @@ impl Searcher {
         let (target, _) = self.resolve(table, None, &options).await?;
         let keys: Vec<&str> = target.key_columns.iter().map(String::as_str).collect();
         let column = column.map_or_else(|| columns::only("key", &keys), Ok)?;
-        let column = identifier(columns::field(&target.schema, column)?.name());
-        let text =
-            format!("SELECT * FROM public.{} WHERE {column} = {}", identifier(table), literal(id));
-        self.run(&text, options).await
+        let column = Fragment::name(columns::field(&target.schema, column)?.name());
+        let parts = [Fragment::name(table), column, Fragment::string(id)];
+        self.run(&compose("SELECT * FROM public.{} WHERE {} = {}", parts).into(), options).await
     }
 
     /// Waits until this node is as current as the options require, finds the table with the
@@ -124,11 +122,10 @@ impl Searcher {
     }
 
     /// Runs a query after [`Self::resolve`], which saves it a second round trip to the leader.
-    async fn run(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
+    async fn run(&self, sql: &Statement, options: SqlOptions) -> Result<QueryStream, Error> {
         let (executor, pending) = (&self.executor, Arc::default());
-        match executor.sql_at(&text.into(), executor.cx.applied(), options.clone(), &pending).await
-        {
-            Err(Error::Overtaken { .. }) => Box::pin(executor.sql(text, options)).await,
+        match executor.sql_at(sql, executor.cx.applied(), options.clone(), &pending).await {
+            Err(Error::Overtaken { .. }) => Box::pin(executor.sql(sql, options)).await,
             planned => planned,
         }
     }

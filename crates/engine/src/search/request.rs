@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use alluvium_query::SearchTarget;
+use alluvium_query::{Fragment, SearchTarget, Statement, compose};
 use alluvium_types::{IndexMethod, Metric};
 
 use super::columns::{self, VectorColumn};
@@ -65,8 +65,8 @@ pub(super) struct Plan<'a> {
     search: &'a Search,
     k: u32,
     ranking: Ranking<'a>,
-    /// Quoted.
     columns: Vec<String>,
+    filter: Option<Fragment>,
 }
 
 #[derive(Debug)]
@@ -89,12 +89,11 @@ impl Search {
         if [self.ef_search, self.probes].contains(&Some(0)) {
             return Err(invalid("ef_search and probes must be at least 1").into());
         }
-        if let Some(filter) = &self.filter {
-            alluvium_query::check_condition(filter)?;
-        }
+        let filter = self.filter.as_deref().map(Fragment::row_condition).transpose();
+        let filter = filter.map_err(alluvium_query::Error::from)?;
         let mode = self.mode(target, has_profile)?;
         let columns = self.projection(target, mode)?;
-        Ok(Plan { search: self, k, ranking: self.ranking(target, mode)?, columns })
+        Ok(Plan { search: self, k, ranking: self.ranking(target, mode)?, columns, filter })
     }
 
     /// Adds the settings that the request implies.
@@ -171,7 +170,7 @@ impl Search {
         }
     }
 
-    /// Returns the quoted columns of the result, without the one that the mode adds.
+    /// Returns the columns of the result, without the one that the mode adds.
     fn projection(&self, target: &SearchTarget, mode: Mode) -> Result<Vec<String>, SearchFault> {
         let added = if mode == Mode::Vector { "_distance" } else { "_score" };
         let mut names: Vec<&String> = self.columns.iter().collect();
@@ -183,7 +182,7 @@ impl Search {
         }
         let mut projection = Vec::new();
         for name in names.into_iter().filter(|name| *name != added) {
-            let name = identifier(columns::field(&target.schema, name)?.name());
+            let name = columns::field(&target.schema, name)?.name().clone();
             if !projection.contains(&name) {
                 projection.push(name);
             }
@@ -202,49 +201,41 @@ impl Plan<'_> {
     }
 
     /// Returns the statement. A text search ignores `vector`.
-    pub(super) fn sql(&self, vector: &[f32]) -> String {
+    pub(super) fn sql(&self, vector: &[f32]) -> Statement {
         let Self { search, k, .. } = self;
-        let columns: String = self.columns.iter().flat_map(|name| [name, ", "]).collect();
-        // The line break ends a trailing comment.
-        let filter = search.filter.as_ref().map_or(String::new(), |it| format!(" WHERE ({it}\n)"));
+        let (name, string, limit) = (Fragment::name, Fragment::string, Fragment::number(*k));
+        let columns = Fragment::join("", self.columns.iter().map(|it| compose("{}, ", [name(it)])));
+        let filter = self.filter.clone().map(|it| compose(" WHERE ({})", [it])).unwrap_or_default();
         // Without its schema, the name of a catalog table would mean that table.
-        let (name, table) =
-            (identifier(&search.table), format!("public.{}", identifier(&search.table)));
-        let vector = literal(&alluvium_rows::vector::format(vector));
+        let table = compose("public.{}", [name(&search.table)]);
+        let vector = string(&alluvium_rows::vector::format(vector));
         let words = |column: &str| {
             let text = search.text.as_deref().unwrap_or_default();
-            [table.as_str(), column, text].map(literal).join(", ")
+            Fragment::list([table.as_string(), string(column), string(text)])
         };
         let source = match &self.ranking {
             Ranking::Vector(column, metric) => {
-                let distance =
-                    format!("{} {} {vector}", identifier(&column.name), metric.operator());
+                let operator = compose(metric.operator(), []);
                 // Rows without a vector sort last. Dropping them after the limit spares the index
                 // a filter.
-                return format!(
-                    "SELECT * FROM (SELECT {columns}{distance} AS _distance FROM {table}{filter} \
-                     ORDER BY _distance LIMIT {k}) AS nearest \
-                     WHERE _distance IS NOT NULL ORDER BY _distance"
+                let nearest = compose(
+                    "SELECT * FROM (SELECT {}{} {} {} AS _distance FROM {}{} \
+                     ORDER BY _distance LIMIT {}) AS nearest \
+                     WHERE _distance IS NOT NULL ORDER BY _distance",
+                    [columns, name(&column.name), operator, vector, table, filter, limit],
                 );
+                return nearest.into();
             }
-            Ranking::Text(column) => format!("text_search({})", words(column)),
+            Ranking::Text(column) => compose("text_search({})", [words(column)]),
             Ranking::Hybrid(text, column) => {
-                let (column, candidates) = (literal(&column.name), CANDIDATES_MIN.max(*k));
-                format!("hybrid_search({}, {column}, {vector}, {candidates})", words(text))
+                let candidates = Fragment::number(CANDIDATES_MIN.max(*k));
+                let arguments = [words(text), string(&column.name), vector, candidates];
+                compose("hybrid_search({}, {}, {}, {})", arguments)
             }
         };
-        format!(
-            "SELECT {columns}_score FROM {source} AS {name}{filter} ORDER BY _score DESC LIMIT {k}"
-        )
+        let parts = [columns, source, name(&search.table), filter, limit];
+        compose("SELECT {}_score FROM {} AS {}{} ORDER BY _score DESC LIMIT {}", parts).into()
     }
-}
-
-pub(super) fn identifier(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-pub(super) fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }
 
 fn invalid(reason: &'static str) -> SearchFault {

@@ -44,8 +44,12 @@ impl Executed {
 }
 
 impl SqlExecutor {
-    pub(crate) async fn execute(&self, caller: &Caller, text: &str) -> Result<Executed, Error> {
-        self.execute_if(caller, &text.into(), &|_rows| Ok(())).await
+    pub(crate) async fn execute(
+        &self,
+        caller: &Caller,
+        sql: impl Into<Statement>,
+    ) -> Result<Executed, Error> {
+        self.execute_if(caller, &sql.into(), &|_rows| Ok(())).await
     }
 
     pub(crate) fn execute_if<'a>(
@@ -143,7 +147,7 @@ impl SqlExecutor {
         view: &'a NewView,
     ) -> BoxFuture<'a, Result<Written, Error>> {
         Box::pin(async move {
-            let index = self.execute(caller, &view.statement()?).await?.index;
+            let index = self.execute(caller, view.statement()?).await?.index;
             Ok(Written { index, count: 1 })
         })
     }

@@ -4,7 +4,7 @@
 use alluvium_query::SqlMode;
 use std::sync::Arc;
 
-use alluvium_query::{Change, NewRows, Pending};
+use alluvium_query::{Change, NewRows, Pending, Statement};
 use alluvium_rows::{slice_bytes, vector};
 use alluvium_state_machine::{Previewed, View};
 use alluvium_types::TEMPORARY_SCHEMA;
@@ -133,11 +133,14 @@ impl Intake {
 }
 
 impl SqlExecutor {
-    pub(crate) fn intake<'a>(&'a self, insert: &'a str) -> BoxFuture<'a, Result<Intake, Error>> {
+    pub(crate) fn intake<'a>(
+        &'a self,
+        insert: &'a Statement,
+    ) -> BoxFuture<'a, Result<Intake, Error>> {
         Box::pin(async move {
             let mut pending = self.pending();
             Arc::make_mut(&mut pending).is_copy = true;
-            let (at, change) = self.plan_change_over(&insert.into(), &pending).await?;
+            let (at, change) = self.plan_change_over(insert, &pending).await?;
             let new = new_rows(change);
             if is_temporary(&new.name) {
                 let transaction = self.begin(Caller::default(), Isolation::Snapshot).await?;

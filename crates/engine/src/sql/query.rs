@@ -69,8 +69,12 @@ impl SqlExecutor {
         }
     }
 
-    pub(crate) async fn sql(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
-        self.sql_over(&text.into(), options, &self.pending()).await
+    pub(crate) async fn sql(
+        &self,
+        sql: impl Into<Statement>,
+        options: SqlOptions,
+    ) -> Result<QueryStream, Error> {
+        self.sql_over(&sql.into(), options, &self.pending()).await
     }
 
     /// Returns what a statement outside a transaction sees besides the log, and its time.

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use alluvium_query::{CancelToken, Cancelled, QueryStats, StatementTimer};
+use alluvium_query::{CancelToken, Cancelled, QueryStats, SettingCalls, StatementTimer};
 use alluvium_types::{DatasetKey, LogIndex};
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
@@ -100,6 +100,13 @@ impl QueryStream {
     /// Returns what it has read and locked so far.
     pub(crate) fn stats(&self) -> &Arc<QueryStats> {
         &self.stats
+    }
+
+    /// Returns the calls of `set_config` that it makes. They are complete when it has ended.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn setting_calls(&self) -> SettingCalls {
+        self.stats.settings.clone()
     }
 
     pub(crate) fn timed(mut self, mut timer: StatementTimer) -> Self {

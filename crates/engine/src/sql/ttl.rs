@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alluvium_query::Statement;
+use alluvium_query::{Fragment, Statement, compose};
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{DataType, DatasetKey, ErrorKind, LogIndex, Ttl};
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
@@ -98,10 +98,9 @@ impl Periodic for TtlJob {
 async fn delete_expired(executor: &SqlExecutor, dataset: DatasetKey) -> Result<Option<u64>, Error> {
     let (cx, caller) = (&executor.cx, Caller::named(Job::Ttl.name()));
     let now_ms = cx.clock.wall_ms();
-    let Some(text) = statement(cx.view(), dataset, cx.applied(), now_ms)? else { return Ok(None) };
-    // After a rename, the text could mean another table or column.
-    let is_wanted = |at| Ok(statement(cx.view(), dataset, at, now_ms)?.as_ref() == Some(&text));
-    let sql = Statement::from(&text);
+    let Some(sql) = statement(cx.view(), dataset, cx.applied(), now_ms)? else { return Ok(None) };
+    // After a rename, the statement could mean another table or column.
+    let is_wanted = |at| Ok(statement(cx.view(), dataset, at, now_ms)?.as_ref() == Some(&sql));
     let mut request = Request::new(executor, &caller, &sql, &|_| Ok(()));
     request.is_wanted = Some(&is_wanted);
     let executed = request.execute().await?;
@@ -114,7 +113,7 @@ fn statement(
     dataset: DatasetKey,
     at: LogIndex,
     now_ms: u64,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<Statement>, Error> {
     let Some(Ttl { column, age_ms }) = catalog::layout(view, dataset)?.ttl else { return Ok(None) };
     // The TTL has the present name of its column.
     let version = catalog::dataset(view, dataset, LogIndex::MAX)?.map(|it| it.schema_version);
@@ -128,9 +127,10 @@ fn statement(
         Some(DataType::Timestamp(_, None)) => "%F %T",
         _ => "%F %T+00:00",
     };
-    let [table, column] = [table.name.as_str(), &column].map(|name| name.replace('"', "\"\""));
+    let [table, column] = [table.name.as_str(), &column].map(Fragment::name);
     let oldest = now_ms.checked_signed_diff(age_ms).and_then(timestamp_ms_to_datetime);
     Ok(oldest.map(|it| {
-        format!("DELETE FROM public.\"{table}\" WHERE \"{column}\" < '{}'", it.format(format))
+        let oldest = Fragment::string(&it.format(format).to_string());
+        compose("DELETE FROM public.{} WHERE {} < {}", [table, column, oldest]).into()
     }))
 }

@@ -4,17 +4,14 @@
 //! resolves the table's name and checks the privileges first.
 
 use std::hash::{Hash, Hasher};
-use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
-
+use alluvium_sql::parser::Sql;
+use alluvium_sql::parser::keyed::Omitted;
 use alluvium_stdx::memory::scaled;
 
 use super::lru::{Cache, FILE_PASSES};
 use crate::mode::SqlMode;
-use crate::parse::parameters::{Literal, number_at};
-use crate::parse::statement::Statement;
 use crate::snapshot::DatasetAt;
 
 const CACHE_BYTES: usize = 16 * 1024 * 1024;
@@ -39,94 +36,18 @@ impl Hasher for Recorder {
     }
 }
 
-/// Returns the tokens of a query, each with whether it stands for one of the conditions.
-fn outside<'a>(
-    sql: &'a Statement,
-    conditions: &'a [Range<usize>],
-) -> impl Iterator<Item = (&'a TokenWithSpan, bool)> {
-    sql.words().iter().enumerate().filter_map(|(at, token)| {
-        match conditions.iter().find(|it| it.contains(&at)) {
-            Some(condition) => (condition.start == at).then_some((token, true)),
-            None => Some((token, false)),
-        }
-    })
-}
-
-/// Returns a query with `TRUE` for some conditions.
-pub(crate) fn without(sql: &Statement, conditions: &[Range<usize>]) -> Statement {
-    let tokens = outside(sql, conditions).map(|(token, is_replaced)| match is_replaced {
-        true => TokenWithSpan::new(Token::make_keyword("TRUE"), token.span),
-        false => token.clone(),
-    });
-    sql.with_tokens(tokens.collect())
-}
-
-fn text_of(value: &Literal) -> Option<&String> {
-    if let Literal::Text(text) | Literal::Of { text, .. } = value { Some(text) } else { None }
-}
-
 impl Shape {
-    pub(crate) fn new(
-        sql: &Statement,
-        conditions: &[Range<usize>],
-        table: &DatasetAt,
-        mode: &SqlMode,
-    ) -> Self {
-        Self::recorded(sql, conditions, (table, mode), true, &[])
+    pub(crate) fn new(sql: &Sql, omitted: Omitted<'_>, table: &DatasetAt, mode: &SqlMode) -> Self {
+        let mut bytes = Recorder(Vec::with_capacity(512));
+        (table.key(), table.record.schema_version.0, table.name(), mode).hash(&mut bytes);
+        sql.hash_shape(omitted, &mut bytes);
+        Self(bytes.0.into())
     }
 
     /// Makes it depend on something further.
     pub(crate) fn and(self, further: &impl Hash) -> Self {
         let mut bytes = Recorder(self.0.to_vec());
         further.hash(&mut bytes);
-        Self(bytes.0.into())
-    }
-
-    /// The same for all parameter values that are not NULL.
-    pub(crate) fn of_any_values(
-        sql: &Statement,
-        conditions: &[Range<usize>],
-        table: &DatasetAt,
-        mode: &SqlMode,
-    ) -> Self {
-        Self::recorded(sql, conditions, (table, mode), false, &[])
-    }
-
-    /// The same whatever stands in the place of these strings, as a literal or as a parameter.
-    pub(crate) fn without_strings(
-        sql: &Statement,
-        strings: &[&str],
-        table: &DatasetAt,
-        mode: &SqlMode,
-    ) -> Self {
-        Self::recorded(sql, &[], (table, mode), true, strings)
-    }
-
-    fn recorded(
-        sql: &Statement,
-        conditions: &[Range<usize>],
-        (table, mode): (&DatasetAt, &SqlMode),
-        has_values: bool,
-        omitted: &[&str],
-    ) -> Self {
-        let is_omitted = |text: &String| omitted.contains(&text.as_str());
-        let (mut bytes, mut parameters) = (Recorder(Vec::with_capacity(512)), Vec::new());
-        (table.key(), table.record.schema_version.0, table.name(), mode).hash(&mut bytes);
-        for (token, is_replaced) in outside(sql, conditions) {
-            let is_replaced = is_replaced
-                || matches!(&token.token, Token::SingleQuotedString(it) if is_omitted(it));
-            (!is_replaced).then_some(&token.token).hash(&mut bytes);
-            if let Some(number) = number_at(token).filter(|it| !parameters.contains(it)) {
-                parameters.push(number);
-                sql.value(number)
-                    .filter(|it| !text_of(it).is_some_and(is_omitted))
-                    .map(|it| {
-                        (has_values || matches!(it, Literal::Null | Literal::NullOf { .. }))
-                            .then_some(it)
-                    })
-                    .hash(&mut bytes);
-            }
-        }
         Self(bytes.0.into())
     }
 }

@@ -16,12 +16,12 @@ use alluvium_types::TEMPORARY_SCHEMA;
 
 use crate::error::Error;
 use crate::name_lookup::{TableOrView, read_index};
-use crate::parse::{CATALOG, SYSTEM, split_version};
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::sequences;
 use crate::system;
 use crate::view_sources;
+use alluvium_sql::syntax::{CATALOG, SYSTEM, split_version};
 use postgres::{
     INFORMATION_SCHEMA, InformationSchema, PG_CATALOG, PgSchema, current_database, relations,
 };

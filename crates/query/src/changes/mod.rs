@@ -24,13 +24,13 @@ use alluvium_types::{Incarnation, LogIndex};
 use crate::error::{Error, unsupported};
 use crate::key_lookup::KEYS_MAX;
 use crate::name_lookup::{TableOrView, spelled};
-use crate::parse::{Relation, Version, normalized};
 use crate::scan::provider::delegate_scan;
 use crate::scan::search_exec::{Plan, SearchExec};
 use crate::scan::{DatasetTable, written_rows};
 use crate::scope::QueryScope;
 use crate::snapshot::{DatasetAt, RetentionGuard};
 use crate::view_sources::{Source, argument, of_argument, with_columns};
+use alluvium_sql::syntax::{Relation, Version, normalized};
 use cursor::{FeedCursor, followed};
 use reader::{Before, ChangeScan};
 

@@ -29,9 +29,9 @@ use crate::error::{Error, find};
 use crate::exchange::Nodes;
 use crate::memory::feed::rows_of;
 use crate::mode::Distribution;
-use crate::parse::statement::Statement;
 use crate::scan::shares::is_scan;
 use crate::scope::QueryScope;
+use crate::sql::Statement;
 
 /// How much longer than the coordinator a member may take to plan, with `auto` and with `on`.
 const PLAN_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];

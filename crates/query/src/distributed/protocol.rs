@@ -20,7 +20,7 @@ use alluvium_types::{LogIndex, Rights, UserName, codec};
 use super::cluster::Cluster;
 use super::transport::channel;
 use crate::memory::batch_split::{PARTITION_BYTES, batch_rows};
-use crate::parse::parameters::Literal;
+use alluvium_sql::parser::Literal;
 
 /// Beside the methods of the library's service.
 pub(crate) const ENLIST_PATH: &str = "/worker.WorkerService/Enlist";

@@ -11,8 +11,8 @@ use crate::error::Error;
 use crate::exec::registry::{Registration, RunningQuery, shown};
 use crate::exec::statistics::StatementTimer;
 use crate::metrics::{DONE, Timings};
-use crate::parse::statement::Statement;
 use crate::request::CancelToken;
+use crate::sql::Statement;
 use crate::stats::QueryStats;
 
 /// A query in progress, as in `system.queries`.

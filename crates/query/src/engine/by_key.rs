@@ -1,7 +1,6 @@
 //! Runs statements on one key without a session: on the caller's thread if what they read is cached
 //! and they compute nothing, and otherwise on a query thread.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
@@ -9,21 +8,22 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{FutureExt as _, stream};
 
+use alluvium_sql::parser::Sql;
+use alluvium_sql::parser::keyed::{Conditions, KeyFilter, NamedKey, Omitted};
 use alluvium_state_machine::catalog::declared_types;
 use alluvium_types::Object;
 
 use super::QueryEngine;
-use crate::cache::shapes::{Shape, without};
+use crate::cache::shapes::Shape;
 use crate::cancellation::CancelOnDrop;
 use crate::exec::runner;
 use crate::key_lookup::{Lookup, Miss};
 use crate::name_lookup::{TableOrView, qualify};
-use crate::parse::statement::Statement;
 use crate::plan::row_plan::RowPlan;
 use crate::request::QueryRequest;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
-use crate::statement::key_filter::{KeyFilter, NamedKey};
+use crate::sql::Statement;
 use crate::statement::key_update::KeyUpdate;
 
 /// What a lookup that reads files takes of the memory of streaming queries.
@@ -37,7 +37,7 @@ impl QueryEngine {
         filter: Option<KeyFilter>,
         scope: &Arc<QueryScope>,
     ) -> Option<SendableRecordBatchStream> {
-        let filter = filter.filter(|_| scope.allows_indexes())?;
+        let (filter, sql) = (filter.filter(|_| scope.allows_indexes())?, sql.written()?);
         let dataset = table_of(&filter, scope)?;
         let NamedKey { encoded, conditions } = filter.key(&dataset.schema)?;
         let (shape, keys) = (shape_over(sql, &conditions, &dataset, scope)?, vec![encoded]);
@@ -64,18 +64,18 @@ impl QueryEngine {
     /// Compiles a query without its key, and caches the plan or its absence.
     async fn compile(
         &self,
-        (sql, conditions): (&Statement, &[Range<usize>]),
+        (sql, conditions): (&Sql, &Conditions),
         shape: Shape,
         table: &DatasetAt,
         query: &QueryScope,
     ) -> Option<Arc<RowPlan>> {
         // Other values rarely help, and to try each would plan every run twice.
-        let general = Shape::of_any_values(sql, conditions, table, &query.mode);
+        let general = Shape::new(sql, Omitted::ConditionsAndValues(conditions), table, &query.mode);
         if self.row_plans.get(&general).is_some_and(|plan| plan.is_none()) {
             return None;
         }
         let (sql, requester) =
-            (without(sql, conditions), (query.rights.clone(), query.user.clone()));
+            (Statement::from(sql.without(conditions)), (query.rights.clone(), query.user.clone()));
         let scope = self.scope(query.at, &query.pending, requester).ok()?;
         let scope = Arc::new(QueryScope { mode: query.mode.clone(), ..scope });
         // The cached plan holds this cancellation flag, which is set below. An expensive function
@@ -119,7 +119,7 @@ impl QueryEngine {
     ) -> Option<RecordBatch> {
         let requester = (request.rights.clone(), request.user.clone());
         let scope = Arc::new(self.scope(request.at, &request.pending, requester).ok()?);
-        let dataset = table_of(&update.filter, &scope)
+        let dataset = table_of(&update.0.filter, &scope)
             .filter(|it| it.name() == update.table() && !it.has_formats())?;
         let key = [update.key(&dataset.schema)?];
         let columns: Vec<usize> = (0..dataset.schema.fields.len()).collect();
@@ -154,20 +154,21 @@ impl QueryEngine {
 
 /// Returns the cache key for the description of a query, if it reads one table.
 pub(super) fn shape_of(sql: &Statement, scope: &QueryScope) -> Option<Shape> {
+    let sql = sql.written()?;
     let filter = KeyFilter::of_query(sql)?;
     let table = table_of(&filter, scope)?;
-    let conditions = filter.key(&table.schema).map_or_else(Vec::new, |key| key.conditions);
+    let conditions = filter.key(&table.schema).map(|key| key.conditions).unwrap_or_default();
     shape_over(sql, &conditions, &table, scope)
 }
 
 /// The PostgreSQL dialect describes the lengths of columns, which change without a schema version.
 fn shape_over(
-    sql: &Statement,
-    conditions: &[Range<usize>],
+    sql: &Sql,
+    conditions: &Conditions,
     table: &DatasetAt,
     scope: &QueryScope,
 ) -> Option<Shape> {
-    let shape = Shape::new(sql, conditions, table, &scope.mode);
+    let shape = Shape::new(sql, Omitted::Conditions(conditions), table, &scope.mode);
     if !scope.mode.is_postgresql() {
         return Some(shape);
     }

@@ -1,6 +1,6 @@
 //! Resolves the condition of a `DELETE` to the keys that it matches.
 
-use crate::parse::statement::Statement;
+use crate::sql::Statement;
 use std::sync::Arc;
 use std::time::Duration;
 

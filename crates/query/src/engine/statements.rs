@@ -1,8 +1,7 @@
 //! Analyzes statements against the catalog, without running them.
 
-use crate::parse::as_of::require_offsets;
-use crate::parse::statement::Statement;
 use crate::scope::QueryScope;
+use crate::sql::Statement;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,8 +14,8 @@ use crate::cancellation::CancelOnDrop;
 use crate::error::Error;
 use crate::plan::formula::Formula;
 use crate::snapshot::uncommitted::Pending;
+use crate::statement::Change;
 use crate::statement::describe::Described;
-use crate::statement::{Change, ParsedChange};
 
 impl QueryEngine {
     /// Returns the formula of a generated column of a table.
@@ -96,12 +95,12 @@ impl QueryEngine {
         );
         let memory_bytes = self.config.memory_bytes;
         if pending.zone.is_some() {
-            require_offsets(sql.words())?;
+            sql.sql().require_offsets()?;
         }
         let lane = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
         let _stop = CancelOnDrop(scope.stop.clone());
         self.plan(lane, move || async move {
-            Box::pin(planner.change(ParsedChange::new(&sql)?, &scope, memory_bytes)).await
+            Box::pin(planner.change(&sql, sql.sql().parse()?, &scope, memory_bytes)).await
         })
         .boxed()
         .await

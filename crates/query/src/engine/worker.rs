@@ -25,10 +25,10 @@ use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::runner;
 use crate::metrics::{DONE, Events};
 use crate::mode::Distribution;
-use crate::parse::statement::Statement;
 use crate::request::QueryRequest;
 use crate::scope::QueryScope;
 use crate::snapshot::uncommitted::{Pending, SessionNames};
+use crate::sql::Statement;
 
 /// How long a query waits for the slot of one that is ending. It never queues: two coordinators
 /// could wait for each other.

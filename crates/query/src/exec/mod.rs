@@ -6,7 +6,6 @@ pub(crate) mod context;
 pub(crate) mod error_mapping;
 pub(crate) mod pacing;
 pub(crate) mod planning_thread;
-pub(crate) mod query_class;
 pub(crate) mod registry;
 pub(crate) mod runner;
 pub(crate) mod slot;

@@ -1,6 +1,6 @@
 //! Threads with a large stack, for work that recurses as deep as a statement nests.
 //!
-//! Whatever `parse::limits` accepts fits in this stack, also in a debug build. Work never waits for
+//! Whatever the parser accepts fits in this stack, also in a debug build. Work never waits for
 //! a thread: one is started if none is idle, and admission bounds how many are busy.
 
 use std::collections::VecDeque;

@@ -25,8 +25,6 @@ use crate::metrics::{DONE, LEFT, Seconds, Timings, seconds};
 use crate::request::CancelToken;
 use crate::stats::QueryStats;
 
-/// What a statement has in it that is about running queries, in small letters.
-pub(crate) const NAMES: [&str; 3] = ["system.queries", "cancel_query", "pg_cancel_backend"];
 /// Characters of a statement that are shown.
 const TEXT_CHARS_MAX: usize = 4_096;
 
@@ -177,7 +175,7 @@ impl Drop for Registration {
 /// Returns a statement as it is shown: its beginning, if it is long. One with a password is refused only when it has had its turn.
 pub(crate) fn shown(sql: &str) -> String {
     let shown: String = sql.chars().take(TEXT_CHARS_MAX).collect();
-    match crate::parse::may_contain_password(&shown) {
+    match alluvium_sql::parser::may_contain_password(&shown) {
         true => "(a statement that may have a password)".to_owned(),
         false => shown,
     }

@@ -13,7 +13,7 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 
 use crate::error::Error;
-use crate::parse::statement::Statement;
+use crate::sql::Statement;
 
 /// Beyond this, the statement that has not run for longest is evicted.
 const STATEMENTS_MAX: usize = 1_000;
@@ -50,7 +50,7 @@ pub struct StatementTimer {
 
 impl Drop for StatementTimer {
     fn drop(&mut self) {
-        let (now_ns, text) = (self.clock.monotonic_ns(), self.sql.normalized());
+        let (now_ns, text) = (self.clock.monotonic_ns(), self.sql.sql().normalized());
         let mut all = self.statistics.lock();
         // It may have failed because it has a value in double quotes.
         let is_suspect = self.has_failed && !all.contains_key(text);

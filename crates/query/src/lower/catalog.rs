@@ -27,9 +27,9 @@ use super::relations::Relations;
 use super::result::ResultColumn;
 use super::series;
 use crate::error::nearest;
-use crate::parse::MAIN;
 use crate::scan::DatasetTable;
 use crate::semantics::{Typing, guarded_filter, typed_expr};
+use alluvium_sql::syntax::MAIN;
 
 type Provider = Arc<dyn TableProvider>;
 

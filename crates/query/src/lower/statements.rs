@@ -9,16 +9,17 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{
     DescribeTable, ExplainOption, LogicalPlan, LogicalPlanBuilder, ident, lit,
 };
-use datafusion::sql::parser::{ExplainStatement, Statement};
 use datafusion::sql::sqlparser::ast::{
     self, DescribeAlias, ShowStatementFilter, ShowStatementOptions, Statement as Sql,
 };
 
+use alluvium_sql::parser::{ParsedQuery, stored_query};
+
 use super::Lowered;
 use super::catalog::provider;
 use super::result::with_output_names;
-use crate::error::unsupported;
-use crate::parse::{normalized, parse_single, refused, tokenize};
+use crate::error::{Error, unsupported};
+use alluvium_sql::syntax::normalized;
 
 const NO_OPTIONS: ShowStatementOptions = ShowStatementOptions {
     show_in: None,
@@ -40,22 +41,20 @@ const FUNCTIONS: &str = "
     SELECT DISTINCT signatures.*, function_type, description, syntax_example
     FROM signatures JOIN information_schema.routines ON routine_name = function_name";
 
-pub(crate) fn statement(whole: &Statement, state: &SessionState) -> PlanResult<Lowered> {
-    match whole {
-        Statement::Statement(inner) => match inner.as_ref() {
-            Sql::Query(query) => super::query(query, None, state),
-            other => shown(other, whole, state).map(Lowered::from),
-        },
-        Statement::Explain(explain) => {
-            let option = explain_option(explain)?;
-            statement(&explain.statement, state)?.explained(option)
-        }
-        _ => Err(refused(whole).into()),
+pub(crate) fn statement(whole: &ParsedQuery, state: &SessionState) -> PlanResult<Lowered> {
+    let option = explain_option(whole)?;
+    let lowered = match &whole.body {
+        Sql::Query(query) => super::query(query, None, state)?,
+        other => shown(other, state)?.into(),
+    };
+    match option {
+        Some(option) => lowered.explained(option),
+        None => Ok(lowered),
     }
 }
 
 /// Plans `DESCRIBE` or `SHOW`.
-fn shown(inner: &Sql, whole: &Statement, state: &SessionState) -> PlanResult<LogicalPlan> {
+fn shown(inner: &Sql, state: &SessionState) -> PlanResult<LogicalPlan> {
     match inner {
         Sql::ExplainTable { table_name, .. } => {
             described(&provider(&parts_of(table_name), state)?.schema())
@@ -100,7 +99,7 @@ fn shown(inner: &Sql, whole: &Statement, state: &SessionState) -> PlanResult<Log
         | Sql::ShowColumns { .. }
         | Sql::ShowFunctions { .. }
         | Sql::ShowVariables { .. } => Err(unsupported("this form of SHOW").into()),
-        _ => Err(refused(whole).into()),
+        _ => Err(Error::NotAQuery { statement: "EXPLAIN".to_owned() }.into()),
     }
 }
 
@@ -110,29 +109,32 @@ fn parts_of(name: &ast::ObjectName) -> Vec<String> {
 
 /// Plans a query of this module.
 fn own(sql: &'static str, state: &SessionState) -> PlanResult<LogicalPlanBuilder> {
-    statement(&parse_single(tokenize(sql)?)?, state).map(|it| it.plan.into())
+    super::query(&*stored_query(sql).map_err(Error::from)?, None, state).map(|it| it.plan.into())
 }
 
 /// Plans the rows of `SHOW`, whose catalog is the same whichever database the client named.
 fn listing(sql: &'static str, state: &SessionState) -> PlanResult<LogicalPlanBuilder> {
     let rows = own(sql, state)?;
     let columns = rows.schema().columns().into_iter().map(|column| match column.name() {
-        name @ "table_catalog" => lit(crate::parse::CATALOG).alias(name),
+        name @ "table_catalog" => lit(alluvium_sql::syntax::CATALOG).alias(name),
         name => ident(name),
     });
     rows.project(columns)
 }
 
-pub(crate) fn explain_option(explain: &ExplainStatement) -> PlanResult<ExplainOption> {
+pub(crate) fn explain_option(query: &ParsedQuery) -> PlanResult<Option<ExplainOption>> {
+    let Some(explain) = &query.explain else { return Ok(None) };
     let (analyze, verbose) = (explain.analyze, explain.verbose);
-    let format = match (&explain.format, explain.statement.as_ref()) {
-        (_, Statement::Explain(_)) => return plan_err!("EXPLAIN cannot be nested"),
+    let format = match (&explain.format, &query.body) {
+        (_, Sql::Explain { describe_alias: DescribeAlias::Explain, .. }) => {
+            return plan_err!("EXPLAIN cannot be nested");
+        }
         (Some(_), _) if analyze || verbose => {
             return plan_err!("EXPLAIN takes no FORMAT with ANALYZE or VERBOSE");
         }
         (format, _) => format.as_deref().unwrap_or("indent").parse()?,
     };
-    Ok(ExplainOption { verbose, analyze, format })
+    Ok(Some(ExplainOption { verbose, analyze, format }))
 }
 
 fn described(columns: &SchemaRef) -> PlanResult<LogicalPlan> {
@@ -148,7 +150,7 @@ fn columns(table: &[String], is_full: bool, state: &SessionState) -> PlanResult<
         ["table_catalog", "table_schema", "table_name", "column_name", "data_type", "is_nullable"];
     provider(table, state)?;
     let mut rows = listing("SELECT * FROM information_schema.columns", state)?;
-    let schema = table.iter().nth_back(1).map_or(crate::parse::MAIN, String::as_str);
+    let schema = table.iter().nth_back(1).map_or(alluvium_sql::syntax::MAIN, String::as_str);
     for (column, name) in [("table_schema", schema), ("table_name", &table[table.len() - 1])] {
         rows = rows.filter(ident(column).eq(lit(name)))?;
     }

@@ -5,8 +5,8 @@ use datafusion::sql::sqlparser::ast::{Expr, Value};
 
 use alluvium_sql::{ASSIGN, SINGLE_VALUE, is_set_function, keeps_digits};
 
-use crate::parse::calls::call;
-use crate::parse::walk::Walk as _;
+use alluvium_sql::syntax::calls::call;
+use alluvium_sql::syntax::walk::Walk as _;
 
 /// Marks the value of one row, which is computed in a select list but must not add rows to that.
 pub(crate) fn mark_single(value: &mut Expr, column: &Field) {

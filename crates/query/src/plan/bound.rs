@@ -11,12 +11,12 @@ use alluvium_sql::statement::Plan;
 use alluvium_sql::{Columns, Op};
 
 use crate::lower::{self, Lowered, Origin};
-use crate::parse::statement::{Derived, Statement};
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::semantics::Typing;
 use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::IntermediateTable;
+use crate::sql::{Part, Statement};
 
 /// What the plans of one statement have in common.
 pub(crate) struct Binding {
@@ -81,7 +81,6 @@ impl BoundQuery {
             !matches!(rel.op, Op::Scan { .. } | Op::Filter(_) | Op::Project(_) | Op::Limit { .. })
         });
         let is_streaming = !keeps_rows && self.tables().len() == 1 && self.explain.is_none();
-        let kind = if is_streaming { Derived::StreamingQuery } else { Derived::Query };
-        write.part(Arc::new(self), kind, is_first)
+        write.with_part(Part { query: Arc::new(self), is_streaming, is_first })
     }
 }

@@ -21,8 +21,8 @@ use crate::error::{Error, invalid};
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::planning_thread::STACK_BYTES;
 use crate::mode::SqlMode;
-use crate::parse::{build, check};
 use crate::semantics::guarded_filter;
+use alluvium_sql::syntax::{check, exact};
 
 /// The total length of the cached definitions.
 const CACHED_BYTES_MAX: usize = 1024 * 1024;
@@ -111,7 +111,7 @@ pub(crate) fn compile(
     inputs: Schema,
     declared_types: &BTreeMap<String, String>,
 ) -> Result<Formula, Error> {
-    let (dialect, parsed) = check::condition(stored, columns, build::name)?;
+    let (dialect, parsed) = check::condition(stored, columns, exact)?;
     let mode = SqlMode { dialect, ..SqlMode::default() };
     state.config_mut().set_extension(Arc::new(mode.clone()));
     let marked = with_declared_types(&alluvium_rows::to_arrow(&inputs), declared_types);

@@ -11,14 +11,17 @@ use datafusion::datasource::source_as_provider;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalTableSource, TableScan, TableSource};
 
+use alluvium_sql::parser::Sql;
+use alluvium_sql::parser::keyed::Omitted;
+
 use super::Planner;
 use super::cacheability::is_repeatable;
 use super::row_plan::is_column;
 use crate::cache::shapes::Shape;
-use crate::parse::statement::Statement;
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
 use crate::semantics::{edit_expressions, edit_up};
+use crate::sql::Statement;
 use crate::vector::{VectorParameters, is_vector};
 
 /// It bounds the depth of a cached plan, which is dropped on an ordinary stack.
@@ -43,9 +46,9 @@ impl Planner {
         optimize: impl Fn(LogicalPlan) -> PlanResult<LogicalPlan>,
     ) -> PlanResult<LogicalPlan> {
         // An uncommitted definition can have the schema version of another.
-        let is_eligible =
-            (1..=TOKENS_MAX).contains(&sql.words().len()) && scope.pending.catalog.is_empty();
-        let Some(source) = searched_table(&plan)?.filter(|_| is_eligible) else {
+        let is_eligible = |it: &&Sql| it.length() <= TOKENS_MAX && scope.pending.catalog.is_empty();
+        let Some((source, sql)) = searched_table(&plan)?.zip(sql.written().filter(is_eligible))
+        else {
             return optimize(plan);
         };
         let (provider, mut vectors) = (source_as_provider(&source)?, VectorParameters::default());
@@ -58,7 +61,8 @@ impl Planner {
         if !extracted.transformed {
             return optimize(extracted.data);
         }
-        let shape = Shape::without_strings(sql, &vectors.texts(), table.dataset(), &scope.mode);
+        let shape =
+            Shape::new(sql, Omitted::Strings(&vectors.texts()), table.dataset(), &scope.mode);
         // The plans differ if the text of a vector has another use too. Sources are not compared.
         let cached = self.generic_plans.get(&shape).filter(|it| it.bound == extracted.data);
         let plan = if let Some(cached) = cached {

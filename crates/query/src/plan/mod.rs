@@ -4,11 +4,10 @@
 
 use crate::catalog::postgres::{PG_CATALOG, is_catalog_table};
 use crate::mode::SqlMode;
-use crate::parse::locking::may_lock;
-use crate::parse::normalized;
-use crate::parse::statement::Statement;
 use crate::scan::local_files::{self, FileOpener};
 use crate::schemas;
+use crate::sql::Statement;
+use alluvium_sql::syntax::normalized;
 use std::sync::{Arc, OnceLock};
 
 use datafusion::arrow::datatypes::SchemaRef;
@@ -16,7 +15,9 @@ use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::execution::{FunctionRegistry as _, SendableRecordBatchStream};
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::sql::parser::Statement as Tree;
+use datafusion::sql::sqlparser::ast::{Visit, VisitMut};
+
+use alluvium_sql::parser::ParsedQuery;
 
 use crate::cache::results::ResultLookup;
 use crate::cache::shapes::ByShape;
@@ -33,11 +34,11 @@ use crate::exec::registry::{Requester, cancel_function};
 use crate::exec::slot::PoolCell;
 use crate::lower::{self, Lowered, result::restore_columns};
 use crate::name_lookup::names_in;
-use crate::parse::{Names, Parsed, Relation, is_explained, precedence, sql_statement_mut};
 use crate::scope::QueryScope;
 use crate::search::{self, top_k::use_indexes};
 use crate::semantics::{Typing, typed_plan};
 use crate::sources::Sources;
+use alluvium_sql::syntax::{Names, Relation, precedence, tables_in};
 use bound::BoundQuery;
 use cacheability::is_repeatable;
 use execution::Execution;
@@ -64,14 +65,14 @@ pub(crate) mod views;
 /// A query that is ready to be lowered.
 pub(crate) enum Input {
     /// As [`Planner::resolve`] returns it.
-    Tree(Box<(Tree, Typing, Names)>),
+    Tree(Box<(ParsedQuery, Typing, Names)>),
     Bound(Arc<BoundQuery>),
 }
 
 impl Input {
     fn is_explained(&self) -> bool {
         match self {
-            Self::Tree(resolved) => is_explained(&resolved.0),
+            Self::Tree(resolved) => resolved.0.is_explained(),
             Self::Bound(query) => query.explain.is_some(),
         }
     }
@@ -119,7 +120,7 @@ impl Planner {
             .chain(privileges(scope))
             .chain(object_functions(scope))
             .chain(effect_functions(scope))
-            .chain(settings(&scope.settings));
+            .chain(settings(&scope.settings, &scope.stats.settings));
         for function in functions {
             state.register_udf(Arc::new(function)).map_err(Error::setup)?;
         }
@@ -138,10 +139,8 @@ impl Planner {
         memory_bytes: usize,
         pool: &PoolCell,
     ) -> Result<SendableRecordBatchStream, Error> {
-        let (mut input, mut locked) = (self.input(sql, scope)?, Vec::new());
-        if sql.derivation().is_some() || may_lock(sql) {
-            locked = row_locks::prepare(&mut input, &self.session, scope)?;
-        }
+        let mut input = self.input(sql, scope)?;
+        let locked = row_locks::prepare(&mut input, &self.session, scope)?;
         if input.is_explained() {
             // It shows what is below a view.
             scope.require_read_all("EXPLAIN")?;
@@ -245,12 +244,12 @@ impl Planner {
         &self,
         sql: &Statement,
         scope: &QueryScope,
-    ) -> Result<(Tree, Typing, Names), Error> {
-        let mut parsed = Parsed::new(sql)?;
-        let names = self.names_of(std::mem::take(&mut parsed.relations), None, scope)?;
-        let mut statement = parsed.resolve(&names)?;
-        let typing = prepare(&mut statement, &scope.mode)?;
-        Ok((statement, typing, names))
+    ) -> Result<(ParsedQuery, Typing, Names), Error> {
+        let mut query = sql.sql().query()?;
+        let names = self.names_of(tables_in(&query.body), None, scope)?;
+        names.fold(&mut query.body);
+        let typing = prepare(&mut query.body, &scope.mode)?;
+        Ok((query, typing, names))
     }
 
     /// Returns the names that a statement may mean which reads some tables, and may change one.
@@ -302,8 +301,7 @@ fn optimized(
 }
 
 /// Prepares a statement for the binder.
-fn prepare(statement: &mut Tree, mode: &SqlMode) -> Result<Typing, Error> {
-    let statement = sql_statement_mut(statement)?;
+fn prepare(statement: &mut (impl Visit + VisitMut), mode: &SqlMode) -> Result<Typing, Error> {
     precedence::restore(statement);
     Typing::of(statement, mode.clone())
 }

@@ -10,25 +10,25 @@ use datafusion::arrow::compute::{filter_record_batch, is_not_null};
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::sql::parser::Statement as Tree;
 use datafusion::sql::sqlparser::ast::{
-    Expr, GroupByExpr, Ident, Query, SetExpr, Statement as SqlStatement, TableFactor,
+    Expr, GroupByExpr, Ident, Query, SelectItem, SetExpr, Statement as SqlStatement, TableFactor,
 };
 use futures::StreamExt as _;
 
 use alluvium_rows::KeyEncoder;
 use alluvium_sql::markers::LOCKED_KEY;
+use alluvium_sql::parser::ParsedQuery;
 
 use super::Input;
 use super::session::SharedSession;
 use crate::error::{Error, invalid};
 use crate::name_lookup::TableOrView;
-use crate::parse::walk::Walk as _;
-use crate::parse::{MAIN, Relation, build, locking, normalized, split_version};
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 use crate::stats::{LockedRows, QueryStats};
+use alluvium_sql::syntax::walk::Walk as _;
+use alluvium_sql::syntax::{MAIN, Relation, exact, locking, normalized, split_version};
 
 /// Above this many keys, all that the query reads counts as locked.
 const KEYS_MAX: usize = 65_536;
@@ -43,8 +43,10 @@ pub(super) fn prepare(
         Input::Bound(query) if query.explain.is_some() => return Ok(Vec::new()),
         Input::Bound(query) => (query.plan.lock, query.locked.clone()),
         Input::Tree(resolved) => {
-            let Tree::Statement(statement) = &mut resolved.0 else { return Ok(Vec::new()) };
-            let SqlStatement::Query(query) = statement.as_mut() else { return Ok(Vec::new()) };
+            let ParsedQuery { explain: None, body: SqlStatement::Query(query) } = &mut resolved.0
+            else {
+                return Ok(Vec::new());
+            };
             (locking::modes(query).into_iter().max(), add_keys(query, &[], session, scope)?)
         }
     };
@@ -69,11 +71,13 @@ pub(crate) fn add_keys(
         return Ok(None);
     }
     let Some(tables) = locked(query, outer, scope)? else { return Ok(None) };
-    let items = &mut build::select_of(query).projection;
+    let SetExpr::Select(select) = query.body.as_mut() else { return Ok(None) };
+    let items = &mut select.projection;
     for (called, table) in &tables {
         for column in &table.schema.key_columns {
-            let key = build::column(std::slice::from_ref(called), column);
-            items.push(build::item(key, &format!("{LOCKED_KEY}{}", items.len())));
+            let expr = Expr::CompoundIdentifier(vec![called.clone(), exact(column)]);
+            let alias = exact(&format!("{LOCKED_KEY}{}", items.len()));
+            items.push(SelectItem::ExprWithAlias { expr, alias });
         }
     }
     Ok(Some(tables.into_iter().map(|(_, table)| table).collect()))

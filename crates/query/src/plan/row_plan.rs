@@ -26,10 +26,10 @@ use super::{Planner, optimized};
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::lower::{self, result::restored_schema};
-use crate::parse::statement::Statement;
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
 use crate::snapshot::with_schema;
+use crate::sql::Statement;
 
 /// The largest result. No memory pool accounts for it.
 const RESULT_BYTES_MAX: u64 = 8 * 1024 * 1024;

@@ -65,7 +65,10 @@ impl SharedSession {
     pub(crate) fn new(spill_dir: PathBuf, target_partitions: usize) -> Result<Self, Error> {
         let caches = CacheManager::try_new(&CacheManagerConfig::default()).map_err(Error::setup)?;
         let mut config = SessionConfig::new()
-            .with_default_catalog_and_schema(crate::parse::CATALOG, crate::parse::MAIN)
+            .with_default_catalog_and_schema(
+                alluvium_sql::syntax::CATALOG,
+                alluvium_sql::syntax::MAIN,
+            )
             .with_create_default_catalog_and_schema(false)
             // The catalog has one that is closer to Postgres'.
             .with_information_schema(false)

@@ -18,12 +18,12 @@ use crate::exec::error_mapping::from_datafusion;
 use crate::identity::referenced;
 use crate::lower::{self, Lowered};
 use crate::name_lookup::query_view;
-use crate::parse::{parse_single, query_of_view, split_version, tokenize};
 use crate::scope::{QueryScope, WithinView};
 use crate::semantics::typed_plan;
 use crate::view::query::{QueryViewTable, inline};
 use crate::view::settings::{of_stored_query, selects_by_time};
 use crate::view_sources::with_columns;
+use alluvium_sql::syntax::split_version;
 
 /// The most views over queries that one statement expands, counting each use.
 const EXPANSIONS_MAX: usize = 1_024;
@@ -157,12 +157,11 @@ impl Planner {
                 scope.bound().insert(source.written.clone(), table);
             }
         }
-        let mut statement = parse_single(tokenize(&view.query)?)?;
-        let typing = prepare(&mut statement, &scope.mode)?;
+        let mut query = *alluvium_sql::parser::stored_query(&view.query)?;
+        let typing = prepare(&mut query, &scope.mode)?;
         let state = self.state(&scope, memory_bytes)?;
-        let query = query_of_view(&mut statement)?;
         let plan_as = |reading| {
-            let lowered = lower::query(query, Some(reading), &state)?;
+            let lowered = lower::query(&query, Some(reading), &state)?;
             typed_plan(lowered.plan, &typing)
                 .and_then(|plan| fix_instants(plan, &scope.mode, reading == Reading::AsWritten))
                 .map(|plan| Lowered { plan, ..lowered })

@@ -12,12 +12,12 @@ use alluvium_types::{FieldId, IndexMethod, IndexSetting, LogIndex, Metric, bucke
 use super::indexes_on;
 use crate::error::Error;
 use crate::name_lookup::{TableOrView, table_not_found};
-use crate::parse::{MAIN, check, quoted_if_needed};
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
 use crate::snapshot::{Contents, DatasetAt};
 use crate::sources::Sources;
 use crate::view::ViewTable;
+use alluvium_sql::syntax::{MAIN, check, quoted_if_needed};
 
 /// An index, and how much of its table it covers on this node.
 #[derive(Debug, Clone, PartialEq)]

@@ -11,7 +11,7 @@ use datafusion::sql::sqlparser::ast::{Value, ValueWithSpan, Visit, Visitor};
 use alluvium_rows::cast::plain_decimal;
 
 use crate::error::Error;
-use crate::parse::walk::Walk as _;
+use alluvium_sql::syntax::walk::Walk as _;
 
 /// The literals with a point or an exponent that fit a decimal, by the bits of their double.
 #[derive(Debug, Default)]

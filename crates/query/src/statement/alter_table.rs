@@ -3,7 +3,7 @@
 //! Each action names a column as it was before the first action. If one of them is more than that,
 //! they run one after the other instead, and `reshape` and `retype` have the others.
 
-use crate::parse::{MAIN, Names};
+use alluvium_sql::syntax::{MAIN, Names};
 use alluvium_state_machine::catalog;
 use alluvium_text_search::{TSQUERY, TSVECTOR};
 use alluvium_types::declared_length;
@@ -25,11 +25,11 @@ use super::reshape::is_identity;
 use super::retype::{Retype, in_order};
 use super::{Change, column};
 use crate::error::{Error, invalid, unsupported};
-use crate::parse::markers::{IDENTITY, clause_of};
-use crate::parse::normalized;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use alluvium_sql::parser::ddl::identity;
+use alluvium_sql::syntax::normalized;
 
 impl Planner {
     /// Takes `ALTER TABLE` apart.
@@ -210,7 +210,7 @@ impl Planner {
             .columns(vec![column])
             .build();
         let TableDefinition { table, properties, then, .. } =
-            self.create(create, (scope, memory_bytes)).await?;
+            self.create(create, Vec::new(), (scope, memory_bytes)).await?;
         if !then.is_empty() {
             return Err(unsupported(
                 "SERIAL as the new type of a column; use ADD GENERATED .. AS IDENTITY",
@@ -232,7 +232,7 @@ fn may_be_plain(operation: &AlterTableOperation) -> bool {
     match operation {
         AlterTableOperation::AddColumn { column_def, .. } => column_clauses::is_plain(column_def),
         AlterTableOperation::AlterColumn { op: SetDefault { value }, .. } => {
-            clause_of(IDENTITY, value).is_none()
+            !identity::is_change(value)
         }
         AlterTableOperation::AlterColumn {
             op: DropDefault | SetDataType { using: None, .. },

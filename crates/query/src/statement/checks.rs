@@ -5,24 +5,22 @@ use std::sync::Arc;
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr as PlanExpr, Volatility};
-use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Ident, LimitClause, SelectItem, UnaryOperator, Value,
-};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, Value};
 
 use alluvium_types::{Constraint, ConstraintKind, Dialect};
 
 use super::defaults::in_dialect;
 use super::{Unqualified, exact_name, spelled};
 use crate::error::{Error, invalid};
-use crate::parse::build::{self, Rows};
-use crate::parse::check::{Columns, condition, numbered};
-use crate::parse::statement::Statement;
-use crate::parse::walk::{Walk as _, WalkMut as _};
-use crate::parse::{has_subquery, printed};
 use crate::plan::Planner;
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use crate::sql::Statement;
+use alluvium_sql::parser::{Fragment, Sql, compose};
+use alluvium_sql::syntax::check::{Columns, condition, numbered};
+use alluvium_sql::syntax::walk::{Walk as _, WalkMut as _};
+use alluvium_sql::syntax::{exact, has_subquery, printed};
 
 /// The table under which the rows of a write are checked.
 pub const CHECKED_TABLE: &str = "_alluvium_checked";
@@ -54,22 +52,23 @@ pub fn violations_with(
     let (mut values, mut any) = (Vec::new(), Vec::new());
     for Constraint { kind, columns, .. } in constraints {
         let ConstraintKind::Check(stored) = kind else { continue };
-        let (own, expr) = condition(stored, columns, build::name)?;
-        let expr = build::nested(in_dialect(expr, own, dialect)).into();
-        any.push(build::nested(Expr::UnaryOp { op: UnaryOperator::Not, expr }));
-        values.extend(
-            any.last().cloned().into_iter().chain(columns.iter().map(|it| build::column(&[], it))),
-        );
+        let (own, expr) = condition(stored, columns, exact)?;
+        let is_violated = compose("(NOT ({}))", [Fragment::expr(in_dialect(expr, own, dialect))]);
+        values.push(is_violated.clone());
+        values.extend(columns.iter().map(|it| Fragment::name(it)));
+        any.push(is_violated);
     }
-    values.extend(position.map(|it| build::column(&[], it)));
-    let any = any.into_iter().reduce(|one, other| build::binary(one, BinaryOperator::Or, other));
-    let items: Vec<SelectItem> =
-        (0..).zip(values).map(|(nth, it)| build::item(it, &format!("c{nth}"))).collect();
-    let mut query = Rows::of(build::table(exact_name(table), None)).filter(any).select(items);
-    let (limit, limit_by) = (Some(build::number(1)), Vec::new());
-    query.limit_clause =
-        position.is_none().then_some(LimitClause::LimitOffset { limit, offset: None, limit_by });
-    Ok(Statement::of_query(&"(the check constraints of new rows)".into(), query))
+    values.extend(position.map(Fragment::name));
+    let item = |(nth, value)| compose("{} AS {}", [value, Fragment::name(&format!("c{nth}"))]);
+    let filter = (!any.is_empty()).then(|| compose(" WHERE ({})", [Fragment::join(" OR ", any)]));
+    let parts = [
+        Fragment::list(values.into_iter().enumerate().map(item)),
+        Fragment::path(&exact_name(table)),
+        filter.unwrap_or_default(),
+        compose(if position.is_none() { " LIMIT 1" } else { "" }, []),
+    ];
+    let query = compose("SELECT {} FROM {}{}{}", parts).into_query();
+    Ok(Sql::of_tree("(the check constraints of new rows)".into(), query).into())
 }
 
 /// Returns the SQL to store for an expression over a row, and adds the columns that it numbers.
@@ -90,7 +89,9 @@ pub(super) fn stored(
     let numbering = expr.walk_mut(&mut Columns(|name: &Ident| {
         let column = spelled(&table.arrow, name)?;
         columns.extend((!columns.contains(&column)).then(|| column.clone()));
-        Ok(numbered(columns.iter().position(|it| *it == column).expect("it was just added")))
+        Ok::<_, Error>(numbered(
+            columns.iter().position(|it| *it == column).expect("it was just added"),
+        ))
     }));
     numbering.break_value().map_or(Ok(()), Err)?;
     while let Expr::Nested(inner) = expr {

@@ -2,17 +2,16 @@
 
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
+use alluvium_sql::parser::ddl::ParsedCatalog;
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetKey, LogIndex};
 
-use super::history::{take_as_of, version};
 use crate::error::{Error, invalid};
 use crate::name_lookup::{TableOrView, qualify, read_index, spelled, table_not_found};
-use crate::parse::cursor::{Cursor, words};
-use crate::parse::{Relation, Version, VersionedName, normalized};
 use crate::plan::Planner;
 use crate::schemas::{is_temporary, new_name};
 use crate::scope::QueryScope;
+use alluvium_sql::syntax::{Relation, Version, VersionedName, normalized};
 
 /// A statement about clones, branches or dropped tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,61 +45,6 @@ pub struct NewClone {
     pub at: Option<LogIndex>,
 }
 
-/// Such a statement before its names are resolved.
-#[derive(Debug)]
-pub(crate) enum ParsedCatalog {
-    Clone { name: Vec<Ident>, if_absent: bool, source: Vec<Ident>, at: Option<Version> },
-    Materialize(Vec<Ident>),
-    Undrop(Vec<Ident>),
-    Purge(Vec<Ident>),
-    DropBranch { name: String, if_exists: bool },
-    Resolved(CatalogStatement),
-}
-
-impl ParsedCatalog {
-    /// Parses a statement if it is one of these.
-    pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
-        let tokens = words(sql)?;
-        let mut words = Cursor::new(&tokens);
-        let (is_branch, is_table) = (words.is(1, "BRANCH"), words.is(1, "TABLE"));
-        let verbs = ["CREATE", "MERGE", "DROP", "ALTER", "UNDROP", "PURGE"];
-        let Some(verb) = verbs.into_iter().find(|verb| words.take(verb)) else { return Ok(None) };
-        if matches!(verb, "UNDROP" | "PURGE") {
-            words.expect("TABLE")?;
-        }
-        words.at = 2;
-        let branch = |words: &mut Cursor<'_>| words.ident().map(|name| normalized(&name));
-        let parsed = match verb {
-            "CREATE" if is_branch => {
-                Self::Resolved(CatalogStatement::CreateBranch(branch(&mut words)?))
-            }
-            "MERGE" if is_branch => {
-                Self::Resolved(CatalogStatement::MergeBranch(branch(&mut words)?))
-            }
-            "DROP" if is_branch => {
-                let if_exists = words.is(3, "EXISTS") && words.take("IF") && words.take("EXISTS");
-                Self::DropBranch { name: branch(&mut words)?, if_exists }
-            }
-            "UNDROP" => Self::Undrop(words.name()?),
-            "PURGE" => Self::Purge(words.name()?),
-            "ALTER" if is_table => match words.name() {
-                Ok(name) if words.take("MATERIALIZE") => Self::Materialize(name),
-                Ok(_) | Err(_) => return Ok(None),
-            },
-            "CREATE" if is_table => match words.take_clone_target() {
-                Some((name, if_absent)) => {
-                    let source = words.name()?;
-                    let at = take_as_of(&mut words)?.then(|| version(&mut words)).transpose()?;
-                    Self::Clone { name, if_absent, source, at }
-                }
-                None => return Ok(None),
-            },
-            _ => return Ok(None),
-        };
-        words.end().map(|()| Some(parsed))
-    }
-}
-
 impl Planner {
     pub(crate) fn catalog_change(
         &self,
@@ -123,7 +67,8 @@ impl Planner {
                 let is_absent = catalog::branch(scope.sources.view.as_ref(), &name)?.is_none();
                 CatalogStatement::DropBranch((!(if_exists && is_absent)).then_some(name))
             }
-            ParsedCatalog::Resolved(statement) => statement,
+            ParsedCatalog::CreateBranch(name) => CatalogStatement::CreateBranch(name),
+            ParsedCatalog::MergeBranch(name) => CatalogStatement::MergeBranch(name),
         })
     }
 }

@@ -3,19 +3,18 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "the other options stay with their column")]
 
-use datafusion::sql::parser::Statement as Tree;
 use datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken;
 use datafusion::sql::sqlparser::ast::{
     AlterColumnOperation, AlterTable, AlterTableOperation, ColumnDef, ColumnOption,
-    ColumnOptionDef, DataType, Ident, Statement as SqlStatement, TableConstraint,
+    ColumnOptionDef, DataType, Expr, Ident, TableConstraint,
 };
 
 use super::ddl::DdlAction;
 use super::{exact_name, generated};
 use crate::error::{Error, invalid};
-use crate::parse::markers::{IDENTITY, clause_of, marked};
-use crate::parse::statement::Statement;
 use crate::scope::QueryScope;
+use alluvium_sql::parser;
+use alluvium_sql::parser::ddl::identity::{is_change, serial};
 
 /// What [`take`] has taken from a column.
 #[derive(Default)]
@@ -50,19 +49,16 @@ pub(super) fn altering_together(
         table_type: None,
         end_token: AttachedToken::empty(),
     };
-    DdlAction::Run(Statement::derived(
-        &scope.text,
-        Tree::Statement(Box::new(SqlStatement::AlterTable(alter))),
-    ))
+    DdlAction::Run(scope.statement(parser::Statement::AlterTable(Box::new(alter))))
 }
 
 pub(super) fn adding(constraint: TableConstraint) -> AlterTableOperation {
     AlterTableOperation::AddConstraint { constraint, not_valid: false }
 }
 
-/// Returns the action for a clause of [`IDENTITY`].
-pub(super) fn identity(column_name: Ident, clause: &str) -> AlterTableOperation {
-    let op = AlterColumnOperation::SetDefault { value: marked(IDENTITY, clause) };
+/// Returns the action for a default that stands for a change of the column's identity.
+pub(super) fn identity(column_name: Ident, value: Expr) -> AlterTableOperation {
+    let op = AlterColumnOperation::SetDefault { value };
     AlterTableOperation::AlterColumn { column_name, op }
 }
 
@@ -86,7 +82,7 @@ pub(super) fn take(column: &mut ColumnDef) -> Result<Clauses, Error> {
     let (own, mut taken, mut identities) = (column.name.clone(), Clauses::default(), Vec::new());
     if let Some(integer) = serial_type(&column.data_type) {
         column.data_type = integer;
-        identities.push("SERIAL".to_owned());
+        identities.push(serial());
     }
     for ColumnOptionDef { name, option } in std::mem::take(&mut column.options) {
         let constraint = match option {
@@ -112,14 +108,12 @@ pub(super) fn take(column: &mut ColumnDef) -> Result<Clauses, Error> {
                 taken.generation = Some(adding(generated::as_constraint(own.clone(), value)));
                 continue;
             }
+            ColumnOption::Default(value) if is_change(&value) => {
+                identities.push(value);
+                continue;
+            }
             option => {
-                let clause = if let ColumnOption::Default(it) = &option {
-                    clause_of(IDENTITY, it)
-                } else {
-                    None
-                };
-                column.options.extend(clause.is_none().then_some(ColumnOptionDef { name, option }));
-                identities.extend(clause);
+                column.options.push(ColumnOptionDef { name, option });
                 continue;
             }
         };
@@ -139,7 +133,7 @@ pub(super) fn take(column: &mut ColumnDef) -> Result<Clauses, Error> {
             )));
         }
         column.options.push(ColumnOptionDef { name: None, option: ColumnOption::NotNull });
-        taken.generation = Some(identity(own, &clause));
+        taken.generation = Some(identity(own, clause));
     }
     Ok(taken)
 }

@@ -19,11 +19,11 @@ use super::reshape::reshaping;
 use super::{generated, spelled};
 use crate::catalog::postgres::relations::key_name;
 use crate::error::{Error, invalid, unsupported};
-use crate::parse::normalized;
 use crate::plan::Planner;
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use alluvium_sql::syntax::normalized;
 
 /// The characters of a generated name before its suffix.
 const STEM_CHARS_MAX: usize = 120;

@@ -4,41 +4,23 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Schema;
-use datafusion::sql::sqlparser::ast::{ColumnOption, CreateTable};
 
+use alluvium_sql::parser::ddl::{self, identity::with_options};
 use alluvium_state_machine::catalog;
-use alluvium_types::{
-    Constraint, ConstraintKind, Generated, Object, Property, SequenceDefault, SequenceId,
-    SequenceOptions,
-};
+use alluvium_types::{Constraint, ConstraintKind, Object, Property, SequenceDefault, SequenceId};
 
 use super::column_clauses::{altering, identity};
 use super::constraints::named;
 use super::ddl::{DdlAction, TableDefinition};
 use super::index::copy_of;
 use crate::error::{Error, invalid};
-use crate::parse::build;
-use crate::parse::cursor::{Cursor, words};
-use crate::parse::markers::{LIKE, clause_of};
 use crate::plan::Planner;
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use alluvium_sql::syntax::exact;
 
-/// What can be included. Tables here have nothing of the last three.
-const OPTIONS: [&str; 9] = [
-    "COMMENTS",
-    "CONSTRAINTS",
-    "DEFAULTS",
-    "GENERATED",
-    "IDENTITY",
-    "INDEXES",
-    "COMPRESSION",
-    "STATISTICS",
-    "STORAGE",
-];
-
-/// One `LIKE` clause.
+/// A `LIKE` clause with its table.
 pub(super) struct Like {
     /// The number of the table's own columns before it.
     position: usize,
@@ -47,47 +29,16 @@ pub(super) struct Like {
 }
 
 impl Planner {
-    /// Takes the clauses from the columns, the last one first.
-    pub(super) fn take_likes(
+    /// Resolves the clauses, and returns the last one first.
+    pub(super) fn likes(
         &self,
-        create: &mut CreateTable,
+        all: Vec<ddl::Like>,
         scope: &QueryScope,
     ) -> Result<Vec<Like>, Error> {
-        let mut likes = Vec::new();
-        for column in std::mem::take(&mut create.columns) {
-            let Some(ColumnOption::Default(value)) = column.options.first().map(|it| &it.option)
-            else {
-                create.columns.push(column);
-                continue;
-            };
-            match clause_of(LIKE, value) {
-                Some(clause) => likes.insert(0, self.like(&clause, create.columns.len(), scope)?),
-                None => create.columns.push(column),
-            }
-        }
-        Ok(likes)
-    }
-
-    fn like(&self, clause: &str, position: usize, scope: &QueryScope) -> Result<Like, Error> {
-        let (tokens, mut included) = (words(clause)?, BTreeSet::new());
-        let words = &mut Cursor::new(&tokens);
-        words.expect("LIKE")?;
-        let source = self.dataset(&words.name()?.into(), scope)?;
-        while let Some(verb) = ["INCLUDING", "EXCLUDING"].into_iter().find(|verb| words.take(verb))
-        {
-            let named = match words.take("ALL") {
-                true => OPTIONS.to_vec(),
-                false => vec![
-                    OPTIONS
-                        .into_iter()
-                        .find(|it| words.take(it))
-                        .ok_or_else(|| words.expected("an option of LIKE"))?,
-                ],
-            };
-            included.retain(|it| !named.contains(it));
-            included.extend(named.into_iter().filter(|_| verb == "INCLUDING"));
-        }
-        words.end().map(|()| Like { position, source, included })
+        let resolve = |ddl::Like { position, source, included }| {
+            Ok(Like { position, source: self.dataset(&source.into(), scope)?, included })
+        };
+        all.into_iter().rev().map(resolve).collect()
     }
 }
 
@@ -123,8 +74,7 @@ impl Like {
                 continue;
             };
             if let Some(sequence) = catalog::sequence(view, id)?.filter(|_| has("IDENTITY")) {
-                let action =
-                    identity(build::name(&column), &identity_clause(kind, sequence.options));
+                let action = identity(exact(&column), with_options(kind, sequence.options));
                 new.then.push(altering(&table, action, scope));
             }
         }
@@ -160,16 +110,4 @@ impl Like {
         );
         Ok(())
     }
-}
-
-fn identity_clause(kind: Generated, options: SequenceOptions) -> String {
-    let SequenceOptions { increment, min, max, start, cache, cycles, .. } = options;
-    let (kind, no) = (
-        if kind == Generated::Always { "ALWAYS" } else { "BY DEFAULT" },
-        if cycles { "" } else { "NO" },
-    );
-    format!(
-        "ADD GENERATED {kind} AS IDENTITY (INCREMENT {increment} MINVALUE {min} MAXVALUE {max} \
-         START {start} CACHE {cache} {no} CYCLE)"
-    )
 }

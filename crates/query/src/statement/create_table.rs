@@ -1,9 +1,9 @@
 //! `CREATE TABLE`: columns, defaults and constraints; or a query.
 
 use crate::lower::result::declared_types;
-use crate::parse::normalized;
 use crate::snapshot::uncommitted::BoundColumns;
 use alluvium_sql::markers::NOTHING;
+use alluvium_sql::syntax::normalized;
 use alluvium_types::Dialect;
 use std::sync::Arc;
 
@@ -20,6 +20,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use alluvium_rows::formatted::{format_of, marked};
 use alluvium_sql::format_named;
+use alluvium_sql::parser::ddl::Like;
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
 use alluvium_types::{
     Constraint, ConstraintKind, Error as SchemaError, Property, TEMPORARY_SCHEMA, TextFormat,
@@ -73,6 +74,7 @@ impl Planner {
     pub(super) async fn create(
         &self,
         mut create: CreateTable,
+        likes: Vec<Like>,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<TableDefinition, Error> {
         if create.or_replace {
@@ -97,7 +99,7 @@ impl Planner {
                 ));
             }
             name_calls(&mut query);
-            let rows = scope.derive(*query);
+            let rows = scope.statement(*query);
             let planned = self.plan(&rows, scope, memory_bytes).await?;
             let columns = super::create_as::columns(&planned, &create.columns, &scope.mode)?;
             let (schema, types) = (storable(&columns), declared_types(&columns).into_iter());
@@ -111,7 +113,7 @@ impl Planner {
                 ..table.into()
             });
         }
-        let likes = self.take_likes(&mut create, scope)?;
+        let likes = self.likes(likes, scope)?;
         let actions = take_actions(&mut create)?;
         let mut then = Vec::from_iter(actions.into_iter().map(|it| altering(&name, it, scope)));
         let properties = take_properties(&mut create, (self, scope))?;

@@ -5,25 +5,22 @@
 
 use crate::condition::{with_declared_types, with_marks};
 use crate::mode::SqlMode;
-use crate::parse::printed;
 use crate::plan::columns::declared_types;
 use crate::semantics::guarded_filter;
+use alluvium_sql::syntax::printed;
 use datafusion::execution::SessionState;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Schema as ArrowSchema, SchemaRef};
-use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Distinct, Expr, GroupByExpr, Ident, Select, SelectItem, SetExpr,
-    Statement as SqlStatement, VisitorMut,
+    BinaryOperator, Distinct, Expr, GroupByExpr, Ident, Query, Select, SelectItem, SetExpr,
+    VisitorMut,
 };
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use alluvium_types::{
-    DataType, Footing, Redaction, RowFilter, Schema, TEMPORARY_SCHEMA, ViewColumn, ViewDefinition,
-};
+use alluvium_sql::parser::ddl::{CreateView, ParsedView};
+use alluvium_types::{DataType, Footing, RowFilter, Schema, ViewColumn, ViewDefinition};
 
 use super::ddl::{Ddl, DdlAction};
 use super::{Change, Unqualified, plain_table};
@@ -32,122 +29,12 @@ use crate::error::{Error, invalid, nearest, unsupported};
 use crate::exec::error_mapping::from_datafusion;
 use crate::functions::json::cast_name;
 use crate::name_lookup::{TableOrView, names_in, qualify, table_not_found};
-use crate::parse::calls::call;
-use crate::parse::cursor::{Cursor, words};
-use crate::parse::walk::WalkMut as _;
-use crate::parse::{Parsed, Relation, normalized};
 use crate::plan::Planner;
 use crate::schemas::{self, is_temporary};
 use crate::scope::QueryScope;
-
-/// A statement about a view, cut into its parts.
-#[derive(Debug)]
-pub(crate) enum ParsedView {
-    /// `CREATE VIEW`.
-    Create {
-        name: Vec<Ident>,
-        replaces: bool,
-        columns: Vec<Ident>,
-        question: Vec<TokenWithSpan>,
-        redactions: Vec<(Ident, Redaction)>,
-    },
-    /// `ALTER VIEW .. ROTATE KEY`.
-    Rotate { name: Vec<Ident> },
-}
-
-impl ParsedView {
-    /// Reads a statement if it is one of these.
-    pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
-        let tokens = words(sql)?;
-        let mut words = Cursor::new(&tokens);
-        if words.take("ALTER") && words.take("VIEW") {
-            let name = words.name()?;
-            words.expect("ROTATE")?;
-            words.expect("KEY")?;
-            words.end()?;
-            return Ok(Some(Self::Rotate { name }));
-        }
-        if !words.take("CREATE") {
-            return Ok(None);
-        }
-        let replaces = words.take("OR") && words.take("REPLACE");
-        let is_temporary = words.take("TEMP") || words.take("TEMPORARY");
-        if !words.take("VIEW") {
-            return Ok(None);
-        }
-        if words.take("IF") {
-            return Err(unsupported("CREATE VIEW IF NOT EXISTS; use CREATE OR REPLACE VIEW"));
-        }
-        let mut name = words.name()?;
-        match name.as_slice() {
-            [_] if is_temporary => name.insert(0, Ident::new(TEMPORARY_SCHEMA)),
-            [.., schema, _] if is_temporary && normalized(schema) != TEMPORARY_SCHEMA => {
-                return Err(invalid("a temporary view cannot be in a permanent schema"));
-            }
-            _ => {}
-        }
-        let columns = match words.sign(&Token::LParen) {
-            true => words.list(Cursor::ident)?,
-            false => Vec::new(),
-        };
-        words.expect("AS")?;
-        let question = words.query_tokens();
-        let redactions = match words.take("WITH") {
-            true => {
-                words.expect("REDACTION")?;
-                words.expect_sign(&Token::LParen, "(")?;
-                words.list(Cursor::redaction)?
-            }
-            false => Vec::new(),
-        };
-        words.end()?;
-        Ok(Some(Self::Create { name, replaces, columns, question, redactions }))
-    }
-}
-
-impl Cursor<'_> {
-    fn redaction(&mut self) -> Result<(Ident, Redaction), Error> {
-        let column = self.ident()?;
-        if self.take("NULL") {
-            return Ok((column, Redaction::Null));
-        }
-        if self.take("HASH") {
-            return Ok((column, Redaction::Hash));
-        }
-        if !self.take("MASK") {
-            return Err(self.expected("NULL, HASH or MASK"));
-        }
-        let shown = match self.sign(&Token::LParen) {
-            true => self.list(Self::count)?,
-            false => vec![0, 0],
-        };
-        match shown.as_slice() {
-            [prefix, suffix] => Ok((column, Redaction::Mask { prefix: *prefix, suffix: *suffix })),
-            _ => Err(self.expected("MASK(prefix length, suffix length)")),
-        }
-    }
-
-    fn count(&mut self) -> Result<u8, Error> {
-        let count = match self.next() {
-            Some(Token::Number(digits, _)) => digits.parse().ok(),
-            _ => None,
-        };
-        let count = count.ok_or_else(|| self.expected("an integer from 0 to 255"))?;
-        self.at += 1;
-        Ok(count)
-    }
-
-    /// Takes everything up to `WITH REDACTION`, or to the end.
-    fn query_tokens(&mut self) -> Vec<TokenWithSpan> {
-        let start = self.at;
-        while self.at < self.tokens.len()
-            && !(self.is(self.at, "WITH") && self.is(self.at + 1, "REDACTION"))
-        {
-            self.at += 1;
-        }
-        self.tokens[start..self.at].to_vec()
-    }
-}
+use alluvium_sql::syntax::calls::call;
+use alluvium_sql::syntax::walk::WalkMut as _;
+use alluvium_sql::syntax::{Relation, normalized, tables_in};
 
 impl Planner {
     /// Takes a statement about a view apart.
@@ -161,23 +48,24 @@ impl Planner {
             ParsedView::Rotate { name } => {
                 Ok(Change::RotateKey { name: self.view_named(&name, scope)? })
             }
-            ParsedView::Create { name, replaces, columns, mut question, redactions } => {
-                self.rewrite_view_dates(&mut question, scope).await?;
+            ParsedView::Create(view) => {
+                let CreateView { name, replaces, columns, mut query, redactions } = *view;
+                self.rewrite_view_dates(&mut query, scope).await?;
                 let name = schemas::new_name(&Relation { parts: name }, scope)?;
                 if is_temporary(&name) {
                     if !redactions.is_empty() {
                         return Err(unsupported("redaction in a temporary view"));
                     }
                     let view = (name, replaces, columns.as_slice());
-                    return self.query_view(view, question, (scope, memory_bytes)).await;
+                    return self.query_view(view, query, (scope, memory_bytes)).await;
                 }
                 let (mut definition, footing) =
-                    match self.definition(question.clone(), scope, memory_bytes) {
+                    match self.definition(query.clone(), scope, memory_bytes) {
                         Err(Error::NotSupported { .. } | Error::Predicate { .. })
                             if redactions.is_empty() =>
                         {
                             let view = (name, replaces, columns.as_slice());
-                            return self.query_view(view, question, (scope, memory_bytes)).await;
+                            return self.query_view(view, query, (scope, memory_bytes)).await;
                         }
                         simple => simple?,
                     };
@@ -233,19 +121,14 @@ impl Planner {
         }
     }
 
-    /// Checks that a question is columns and rows of one table, and says which, and of what.
+    /// Checks that a query is columns and rows of one table, and says which, and of what.
     fn definition(
         &self,
-        question: Vec<TokenWithSpan>,
+        mut query: Query,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<(ViewDefinition, Footing), Error> {
-        let parsed = Parsed::of_view(question)?;
-        let names = names_in(&parsed.relations, scope)?;
-        let Statement::Statement(statement) = parsed.resolve(&names)? else {
-            return Err(unsupported_definition());
-        };
-        let SqlStatement::Query(query) = *statement else { return Err(unsupported_definition()) };
+        names_in(&tables_in(&query), scope)?.fold(&mut query);
         let is_whole = query.with.is_none()
             && query.order_by.is_none()
             && query.limit_clause.is_none()
@@ -317,7 +200,7 @@ fn row_filter(
     planned(mode)
 }
 
-/// Returns the columns that a question shows of a table.
+/// Returns the columns that a query shows of a table.
 fn columns_of(
     projection: Vec<SelectItem>,
     table: &str,

@@ -1,10 +1,11 @@
 //! The steps of DDL, and the statements of it that have a grammar of our own: schemas, renames,
 //! comments, `TRUNCATE`, and upkeep that Alluvium does by itself.
 
-use crate::parse::statement::Statement;
+use crate::sql::Statement;
 
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
+use alluvium_sql::parser::ddl::{Commented, ObjectKind, ParsedDdl, Truncate};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     ColumnChange, Constraint, DatasetKey, DatasetName, Definition, Footing, Generated, NewIndex,
@@ -13,19 +14,14 @@ use alluvium_types::{
 };
 
 use super::create_clauses::check_permanent;
-use super::{Change, NewTable, column, drop, identity};
+use super::{Change, NewTable, column, drop, identity, layout};
 use crate::error::{Error, invalid, unsupported};
 use crate::name_lookup::{TableOrView, object, query_view};
-use crate::parse::{MAIN, Relation, normalized};
 use crate::plan::Planner;
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::sequences;
-
-mod grammar;
-
-pub(crate) use grammar::ParsedDdl;
-use grammar::{Commented, Kind, Truncate};
+use alluvium_sql::syntax::{MAIN, Relation, normalized};
 
 /// A DDL statement as its steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -209,7 +205,7 @@ impl Planner {
                         let table = table?;
                         check_permanent(table.name())?;
                         let (object, property) =
-                            (Object::Dataset(table.key()), clause.resolve(&table.arrow)?);
+                            (Object::Dataset(table.key()), layout::resolve(clause, &table.arrow)?);
                         ("ALTER TABLE", defining(Some(Definition::SetProperty(object, property))))
                     }
                 }
@@ -353,16 +349,18 @@ fn drop_schemas(
 
 /// `to` is the new schema, or else the new name within the present one.
 fn rename(
-    kind: Kind,
+    kind: ObjectKind,
     parts: Vec<Ident>,
     to: (Option<Ident>, Option<Ident>),
     scope: &QueryScope,
 ) -> Result<Definition, Error> {
     let relation = Relation { parts };
     let sequence = match kind {
-        Kind::Sequence => Some(sequences::existing(&relation, scope)?),
-        Kind::Table if object(&relation, scope).is_err() => sequences::find(&relation, scope)?,
-        Kind::Table | Kind::View => None,
+        ObjectKind::Sequence => Some(sequences::existing(&relation, scope)?),
+        ObjectKind::Table if object(&relation, scope).is_err() => {
+            sequences::find(&relation, scope)?
+        }
+        ObjectKind::Table | ObjectKind::View => None,
     };
     if let Some((id, record)) = sequence {
         sequences::check_main(Some(id), scope)?;
@@ -370,7 +368,7 @@ fn rename(
         return Ok(Definition::Sequence(id, SequenceChange::Rename(name)));
     }
     let (name, object) = object(&relation, scope)?;
-    if kind == Kind::View && !matches!(object, Object::View(_)) {
+    if kind == ObjectKind::View && !matches!(object, Object::View(_)) {
         return Err(invalid(format!("{name:?} is not a view")));
     }
     Ok(Definition::Rename(object, renamed(&name, to, scope)?))

@@ -4,14 +4,14 @@ use std::ops::ControlFlow;
 
 use crate::catalog::postgres::identifiers::named;
 use crate::mode::{SqlMode, TextStyle};
-use crate::parse::calls::{arguments, call};
-use crate::parse::parameters::Literal;
-use crate::parse::statement::Statement;
-use crate::parse::{build, printed};
 use crate::scope::QueryScope;
 use crate::sequences;
+use crate::sql::Statement;
 use alluvium_rows::cast::{DateOrder, cast, cast_in, holds_dates};
 use alluvium_sql::IN_DIALECT;
+use alluvium_sql::parser::Literal;
+use alluvium_sql::syntax::calls::{self, arguments, call};
+use alluvium_sql::syntax::printed;
 use alluvium_types::Dialect;
 use arrow::array::{ArrayRef, AsArray as _, StringArray};
 use arrow::datatypes::{DataType, Field};
@@ -25,10 +25,11 @@ use alluvium_types::{DatasetKey, Object, Schema, SequenceDefault, SequenceId};
 
 use super::stored_dates::{cast_to_dates, rewrite_constant};
 use crate::error::{Error, invalid, unsupported};
-use crate::parse::walk::{Walk as _, WalkMut as _};
-use crate::parse::{has_subquery, parse_predicate};
 use crate::plan::Planner;
 use crate::plan::assignment::mark_single;
+use alluvium_sql::parser::{Fragment, Sql, compose, parse_predicate};
+use alluvium_sql::syntax::has_subquery;
+use alluvium_sql::syntax::walk::{Walk as _, WalkMut as _};
 
 /// The defaults of some columns of a table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -71,12 +72,12 @@ impl Defaults {
             mark_single(&mut value, field);
             found.columns.push(field.name().clone());
             found.dates.push(holds_dates(field.data_type()));
-            items.push(build::item(value, field.name()));
+            items.push(compose("{} AS {}", [Fragment::expr(value), Fragment::name(field.name())]));
         }
         if !items.is_empty() {
-            let mut query = build::template("SELECT * FROM generate_series(1, $1)");
-            build::select_of(&mut query).projection = items;
-            found.query = Some(Statement::of_query(&"(the defaults of new rows)".into(), query));
+            let query = compose("SELECT {} FROM generate_series(1, $1)", [Fragment::list(items)]);
+            let query = Sql::of_tree("(the defaults of new rows)".into(), query.into_query());
+            found.query = Some(query.into());
         }
         Ok(found)
     }
@@ -142,7 +143,7 @@ fn parsed(stored: &str, column: &Field, current: Dialect) -> Result<Expr, Error>
 pub(super) fn in_dialect(expr: Expr, own: Dialect, current: Dialect) -> Expr {
     match own == current || matches!(expr, Expr::Value(_)) {
         true => expr,
-        false => call(IN_DIALECT, vec![expr, build::text(own.name())]),
+        false => call(IN_DIALECT, vec![expr, calls::text(own.name())]),
     }
 }
 
@@ -173,7 +174,7 @@ impl VisitorMut for ByReference<'_> {
         let Expr::Function(function) = expr else { return ControlFlow::Continue(()) };
         if function.name.to_string().trim_matches('"').eq_ignore_ascii_case("nextval") {
             match self.sequence(arguments(function).unwrap_or_default()) {
-                Ok(id) => *expr = call("nextval", vec![build::text(&id.to_string())]),
+                Ok(id) => *expr = call("nextval", vec![calls::text(&id.to_string())]),
                 Err(error) => return ControlFlow::Break(error),
             }
         }
@@ -192,7 +193,7 @@ pub(super) fn value(stored: Option<&str>, column: &Field, mode: &SqlMode) -> Res
         value = cast_to_dates(value, column.data_type());
     }
     // The marker also keeps the style of the session from what it encloses.
-    Ok(call(IN_DIALECT, vec![value, build::text(mode.dialect.name())]))
+    Ok(call(IN_DIALECT, vec![value, calls::text(mode.dialect.name())]))
 }
 
 /// Returns the text to store for the default of a column; none for NULL.
@@ -216,7 +217,7 @@ pub(super) fn stored(
     }
     value.walk_mut(&mut ByReference(scope)).break_value().map_or(Ok(()), Err)?;
     if let Some(sequence) = SequenceId::all_in(&printed(value)).next()
-        && *value == call("nextval", vec![build::text(&sequence.to_string())])
+        && *value == call("nextval", vec![calls::text(&sequence.to_string())])
     {
         return Ok(Some(SequenceDefault::new(sequence, None).stored()));
     }

@@ -3,7 +3,7 @@
 //! The keys go into the log as a tombstone, so no replica evaluates the condition again.
 
 use crate::condition::{with_declared_types, with_marks};
-use crate::parse::statement::Statement;
+use crate::sql::Statement;
 use futures::TryStreamExt as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;

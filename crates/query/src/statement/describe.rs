@@ -10,17 +10,17 @@ use datafusion::logical_expr::LogicalPlan;
 use alluvium_sql::{Columns, SqlType};
 use alluvium_types::TextFormat;
 
+use super::Change;
 use super::ddl::DdlAction;
 use super::writes::Work;
-use super::{Change, ParsedChange};
 use crate::error::Error;
 use crate::lower;
-use crate::parse::parameters::Literal;
-use crate::parse::statement::Statement;
 use crate::plan::bound::BoundQuery;
 use crate::plan::columns::result_columns;
 use crate::plan::{Input, Planner};
 use crate::scope::QueryScope;
+use crate::sql::Statement;
+use alluvium_sql::parser::Literal;
 
 /// What a statement takes and gives.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,7 +98,7 @@ impl Planner {
         // The released name of a column shows a parameter without a type as cast to text.
         let values = (1..).zip(&described.parameters).map(|(number, inferred)| {
             let text = || Literal::Parameter { number, sql_type: "VARCHAR".to_owned() };
-            sql.value(number).cloned().or_else(|| inferred.is_none().then(text))
+            sql.sql().value(number).cloned().or_else(|| inferred.is_none().then(text))
         });
         let as_text = sql.with_values(values.collect());
         // If an expression takes no text, the statement reports that once it has its values.
@@ -121,17 +121,18 @@ impl Planner {
         memory_bytes: usize,
     ) -> Result<Described, Error> {
         let count = sql.open_parameters()?;
-        if ParsedChange::extension(sql)?.is_some() {
+        let change = sql.is_change().then(|| sql.sql().parse()).transpose()?;
+        if change.as_ref().is_some_and(|it| !it.has_typed_parameters()) {
             return Ok(Described { parameters: vec![None; count], columns: None });
         }
         let explained = Box::pin(self.explained_write(sql, scope, memory_bytes)).await?;
-        let (query, has_result) = match explained {
-            None if sql.is_change() => {
-                let change = self.change(ParsedChange::new(sql)?, scope, memory_bytes);
+        let (query, has_result) = match (explained, change) {
+            (None, Some(tree)) => {
+                let change = self.change(sql, tree, scope, memory_bytes);
                 let change = Box::pin(change).await?;
                 (change.result().or(query_of(&change)).cloned(), change.result().is_some())
             }
-            explained => (explained.or(Some(sql.clone())), true),
+            (explained, _) => (explained.or(Some(sql.clone())), true),
         };
         let write = query.as_ref().and_then(Statement::bound::<BoundQuery>);
         let planned = match query.filter(|_| has_result || (0 < count && write.is_none())) {

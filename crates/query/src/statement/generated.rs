@@ -9,11 +9,11 @@ use alluvium_types::{Constraint, ConstraintKind, Object};
 
 use super::{checks, spelled};
 use crate::error::Error;
-use crate::parse::calls::{arguments, call};
-use crate::parse::markers::GENERATED;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use alluvium_sql::parser::markers::GENERATED;
+use alluvium_sql::syntax::calls::{arguments, call};
 
 /// Returns the clause of a column as a constraint of its table.
 pub(super) fn as_constraint(column: Ident, value: Expr) -> TableConstraint {

@@ -2,16 +2,18 @@
 
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
+use alluvium_sql::parser::ddl::ParsedHistory;
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetKey, LogIndex, SchemaVersion};
 
+use super::scans::Scan;
 use crate::error::{Error, invalid, unsupported};
-use crate::identity::{table_at, table_reference};
+use crate::identity::table_at;
 use crate::name_lookup::read_index;
-use crate::parse::cursor::{Cursor, words};
-use crate::parse::{Version, VersionedName, normalized, quoted};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
+use crate::sql::Statement;
+use alluvium_sql::syntax::{Version, VersionedName};
 
 /// A statement about the history of tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,59 +46,7 @@ pub struct Restore {
     /// The present names of the columns of `rows`. Other columns are NULL.
     pub columns: Vec<String>,
     /// The query that returns the rows.
-    pub rows: String,
-}
-
-/// Such a statement before its names are resolved.
-#[derive(Debug)]
-pub(crate) enum ParsedHistory {
-    CreateTag { name: String, at: Option<Version> },
-    DropTag { name: String, if_exists: bool },
-    Restore { name: Vec<Ident>, to: Version },
-}
-
-impl ParsedHistory {
-    /// Parses a statement if it is one of these.
-    pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
-        let tokens = words(sql)?;
-        let mut words = Cursor::new(&tokens);
-        let is_tag = words.is(1, "TAG");
-        let parsed = if is_tag && words.take("CREATE") {
-            words.expect("TAG")?;
-            let name = normalized(&words.ident()?);
-            let at = take_as_of(&mut words)?.then(|| version(&mut words)).transpose()?;
-            Self::CreateTag { name, at }
-        } else if is_tag && words.take("DROP") {
-            words.expect("TAG")?;
-            let if_exists = words.is(words.at + 1, "EXISTS") && words.take("IF");
-            words.at += usize::from(if_exists);
-            Self::DropTag { name: normalized(&words.ident()?), if_exists }
-        } else if words.take("RESTORE") {
-            words.expect("TABLE")?;
-            let name = words.name()?;
-            words.expect("TO")?;
-            // Delta Lake's spellings.
-            if words.is(words.at + 1, "AS") && !words.take("VERSION") {
-                words.take("TIMESTAMP");
-            }
-            take_as_of(&mut words)?;
-            Self::Restore { name, to: version(&mut words)? }
-        } else {
-            return Ok(None);
-        };
-        words.end().map(|()| Some(parsed))
-    }
-}
-
-pub(super) fn take_as_of(words: &mut Cursor<'_>) -> Result<bool, Error> {
-    if words.take("AS") { words.expect("OF").map(|()| true) } else { Ok(false) }
-}
-
-pub(super) fn version(words: &mut Cursor<'_>) -> Result<Version, Error> {
-    let expected = || words.expected("a log index, TIMESTAMP '2026-03-01 14:04:00' or TAG name");
-    let (version, length) = Version::read(&words.tokens[words.at..]).ok_or_else(expected)?;
-    words.at += length;
-    Ok(version)
+    pub rows: Statement,
 }
 
 impl Planner {
@@ -148,14 +98,13 @@ impl Planner {
                     )));
                 }
                 columns.push(field.name.clone());
-                selected.push(quoted(&old.name));
+                selected.push(old.name.clone());
             }
         }
         if columns.is_empty() {
             return Err(invalid(format!("table {name:?} had none of its columns at index {at}")));
         }
-        let (selected, reference) = (selected.join(", "), quoted(&table_reference(table.key())));
-        let rows = format!("SELECT {selected} FROM {reference} AS OF {at}");
+        let rows = Scan::as_of(table.key(), at).columns(&selected);
         Ok(Restore { name, schema: (table.key(), table.record.schema_version), at, columns, rows })
     }
 }

@@ -1,7 +1,7 @@
 //! Serial and identity columns. Each has a default that calls a sequence of its own.
 
-use datafusion::sql::sqlparser::tokenizer::Token;
-
+use alluvium_sql::parser::ddl::SequenceClauses;
+use alluvium_sql::parser::ddl::identity::IdentityChange;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::{
@@ -10,9 +10,8 @@ use alluvium_types::{
 };
 
 use super::ddl::{DdlAction, NewSequence};
-use super::sequence::{Clauses, name_of};
+use super::sequence::{alteration, name_of};
 use crate::error::{Error, invalid, unsupported};
-use crate::parse::cursor::{Cursor, words};
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::sequences;
@@ -21,78 +20,58 @@ use crate::snapshot::DatasetAt;
 /// The characters of a table's and a column's name in that of their sequence.
 const STEM_CHARS_MAX: usize = 110;
 
-fn generated(words: &mut Cursor<'_>) -> Option<Generated> {
-    match words.take_all(&["GENERATED", "ALWAYS"]) {
-        true => Some(Generated::Always),
-        false => words.take_all(&["GENERATED", "BY", "DEFAULT"]).then_some(Generated::ByDefault),
-    }
-}
-
-/// Returns the steps for a clause of [`crate::parse::markers::IDENTITY`].
+/// Returns the steps that change a column's identity.
 pub(super) fn actions(
     (table, column): (&DatasetAt, String),
-    clause: &str,
+    change: IdentityChange,
     scope: &QueryScope,
 ) -> Result<Vec<DdlAction>, Error> {
     super::generated::check_ordinary(table, &column, scope)?;
-    let (tokens, view) = (words(clause)?, scope.sources.view.as_ref());
-    let (words, object) = (&mut Cursor::new(&tokens), Object::Dataset(table.key()));
+    let (view, object) = (scope.sources.view.as_ref(), Object::Dataset(table.key()));
     let default = catalog::properties(view, &object)?.defaults.remove(&column);
     let fault = |what: &str| {
         Error::refused("55000", format!("column {column:?} of table {:?} {what}", table.name()))
     };
-    if words.take("SERIAL") || words.take("ADD") {
-        return match default {
-            Some(_) => Err(fault("already has a default or an identity")),
-            None => Ok(vec![create((table, &column), words, scope)?]),
-        };
-    }
+    let (kind, clauses, if_exists) = match change {
+        IdentityChange::Add(..) if default.is_some() => {
+            return Err(fault("already has a default or an identity"));
+        }
+        IdentityChange::Add(kind, clauses) => {
+            return Ok(vec![create((table, &column), kind, clauses, scope)?]);
+        }
+        IdentityChange::Alter(kind, clauses) => (kind, Some(clauses), false),
+        IdentityChange::Drop { if_exists } => (None, None, if_exists),
+    };
     let own =
         default.as_deref().and_then(SequenceDefault::of_stored).filter(|it| it.identity.is_some());
     let set = |default: Option<SequenceDefault>| {
         let property = Property::Default(column.clone(), default.map(SequenceDefault::stored));
         DdlAction::Define(Definition::SetProperty(object.clone(), property))
     };
-    let drops = words.take_all(&["DROP", "IDENTITY"]);
-    let if_exists = drops && words.take_all(&["IF", "EXISTS"]);
     let Some(mut own) = own else {
         return if if_exists { Ok(Vec::new()) } else { Err(fault("is not an identity column")) };
     };
     let id = own.sequence;
-    if drops {
-        words.end()?;
+    let Some(clauses) = clauses else {
         let is_shared =
             1 < catalog::sequence_users(view, id)?.iter().filter(|it| !it.0.dropped).count();
         let is_dropped = !is_shared && view.branch().is_none();
         let drop =
             is_dropped.then_some(DdlAction::Define(Definition::Sequence(id, SequenceChange::Drop)));
         return Ok([set(None)].into_iter().chain(drop).collect());
-    }
-    let mut clauses = Clauses::default();
-    while words.next().is_some() {
-        words.take("SET");
-        match generated(words) {
-            Some(kind) => own.identity = Some(kind),
-            None if clauses.take(words)? => {}
-            None => words.end()?,
-        }
-    }
-    let altered = catalog::sequence(view, id)?.and_then(|record| clauses.alteration(&(id, record)));
+    };
+    own.identity = kind.or(own.identity);
+    let altered = catalog::sequence(view, id)?.and_then(|it| alteration(&clauses, &(id, it)));
     altered.iter().try_for_each(|_| sequences::check_main(Some(id), scope))?;
     Ok([set(Some(own))].into_iter().chain(altered).collect())
 }
 
 fn create(
     (table, column): (&DatasetAt, &str),
-    words: &mut Cursor<'_>,
+    identity: Option<Generated>,
+    mut clauses: SequenceClauses,
     scope: &QueryScope,
 ) -> Result<DdlAction, Error> {
-    let (identity, mut clauses) = (generated(words), Clauses::default());
-    if words.take_all(&["AS", "IDENTITY"]) && words.sign(&Token::LParen) {
-        clauses = Clauses::read(words)?;
-        words.expect_sign(&Token::RParen, ")")?;
-    }
-    words.end()?;
     clauses.bits = Some(match table.schema.field(column).map(|field| &field.data_type) {
         Some(DataType::Int16) => 16,
         Some(DataType::Int32) => 32,

@@ -3,33 +3,30 @@
 //! Nothing here reads rows or changes state. A clause that cannot be honored is rejected, never
 //! ignored.
 
-use crate::parse::cursor::Cursor;
-use crate::parse::statement::Statement;
+use crate::sql::Statement;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
-use datafusion::sql::sqlparser::ast::{Ident, ObjectName, ObjectType, Statement as SqlStatement};
+use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
+use alluvium_sql::parser::ddl::AccessStatement;
+use alluvium_sql::parser::{self, ParsedDrop};
 use alluvium_types::{Object, PolicySetting};
 
 use crate::error::{Error, nearest, unsupported};
 use crate::name_lookup::{object, table_not_found};
-use crate::parse::{MAIN, Relation, build, is_write, parse_change};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
-use clones::{CatalogStatement, ParsedCatalog};
-use create_clauses::ParsedCreate;
-use create_view::ParsedView;
-use ddl::{Ddl, ParsedDdl};
-use grants::{AccessStatement, ParsedAccess};
-use history::{HistoryStatement, ParsedHistory};
-use index::{IndexStatement, ParsedIndex};
-use maintenance::ParsedMaintenance;
-use pin::ParsedPin;
+use alluvium_sql::syntax::{MAIN, Relation, exact};
+use clones::CatalogStatement;
+use ddl::Ddl;
+use history::HistoryStatement;
+use index::IndexStatement;
 use writes::{Modification, NewRows, Step};
 
 mod alter_table;
+mod cells;
 pub(crate) mod checks;
 pub(crate) mod clones;
 mod column_clauses;
@@ -44,18 +41,15 @@ pub(crate) mod defaults;
 pub(crate) mod delete_keys;
 pub(crate) mod describe;
 mod drop;
-mod extension;
 mod generated;
-pub(crate) mod grants;
+mod grants;
 pub(crate) mod history;
 mod identity;
 pub(crate) mod index;
-pub(crate) mod key_filter;
 pub(crate) mod key_update;
 mod layout;
 pub(crate) mod literal_insert;
-pub(crate) mod maintenance;
-pub(crate) mod pin;
+mod maintenance;
 mod query_view;
 mod rename_column;
 mod reshape;
@@ -64,7 +58,6 @@ pub(crate) mod scans;
 mod sequence;
 mod stored_dates;
 mod target;
-mod tokens;
 pub(crate) mod view_sql;
 pub(crate) mod writes;
 
@@ -132,133 +125,41 @@ pub struct NewTable {
     pub if_absent: bool,
 }
 
-/// A parsed statement that changes something. Only the first two are in the standard grammar.
-pub(crate) enum ParsedChange {
-    Write(Statement, Box<SqlStatement>),
-    Statement(Box<SqlStatement>),
-    View(ParsedView),
-    Access(ParsedAccess),
-    Pin(ParsedPin),
-    Index(ParsedIndex),
-    History(ParsedHistory),
-    Catalog(ParsedCatalog),
-    Maintenance(ParsedMaintenance),
-    CreateWith(ParsedCreate),
-    CreateExtension,
-    Ddl(ParsedDdl),
-}
-
-impl ParsedChange {
-    pub(crate) fn new(sql: &Statement) -> Result<Self, Error> {
-        match Self::extension(sql)? {
-            Some(extension) => Ok(extension),
-            None => Ok(match parse_change(sql)? {
-                tree if is_write(&tree) => Self::Write(sql.clone(), Box::new(tree)),
-                tree => Self::Statement(Box::new(tree)),
-            }),
-        }
-    }
-
-    /// Parses a statement if it has a grammar of our own.
-    fn extension(statement: &Statement) -> Result<Option<Self>, Error> {
-        let words = Cursor::new(statement.words());
-        let is_dml = ["INSERT", "UPDATE", "DELETE", "WITH"].iter().any(|verb| words.is(0, verb))
-            || words.is(1, "INTO");
-        if is_dml || !statement.is_change() || statement.derivation().is_some() {
-            return Ok(None);
-        }
-        let sql = &*statement.text_with_values()?;
-        if let Some(ddl) = ParsedDdl::read(sql)? {
-            return Ok(Some(Self::Ddl(ddl)));
-        }
-        if let Some(view) = ParsedView::read(sql)? {
-            return Ok(Some(Self::View(view)));
-        }
-        if let Some(access) = ParsedAccess::read(sql)? {
-            return Ok(Some(Self::Access(access)));
-        }
-        if let Some(text) = ParsedMaintenance::read(sql)? {
-            return Ok(Some(Self::Maintenance(text)));
-        }
-        if let Some(parsed) = ParsedCatalog::read(sql)? {
-            return Ok(Some(Self::Catalog(parsed)));
-        }
-        if let Some(create) = ParsedCreate::read(sql)? {
-            return Ok(Some(Self::CreateWith(create)));
-        }
-        if let Some(index) = ParsedIndex::read(sql)? {
-            return Ok(Some(Self::Index(index)));
-        }
-        if let Some(history) = ParsedHistory::read(sql)? {
-            return Ok(Some(Self::History(history)));
-        }
-        if extension::is_create_extension(sql)? {
-            return Ok(Some(Self::CreateExtension));
-        }
-        Ok(ParsedPin::read(sql)?.map(Self::Pin))
-    }
-}
-
 impl Planner {
-    /// Analyzes a statement that changes something.
+    /// Analyzes a statement that changes something. `tree` is that of `sql`.
     pub(crate) async fn change(
         &self,
-        text: ParsedChange,
+        sql: &Statement,
+        tree: parser::Statement,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<Change, Error> {
-        let within = (scope, memory_bytes);
-        Ok(match text {
-            ParsedChange::Write(sql, tree) => {
-                Box::pin(self.write(&sql, *tree, scope, memory_bytes)).await?
+        use parser::Statement as Tree;
+        Ok(match tree {
+            Tree::Write(write) => Box::pin(self.write(sql, *write, scope, memory_bytes)).await?,
+            Tree::CreateTable(table) => {
+                Box::pin(self.create_table(*table, (scope, memory_bytes))).await?
             }
-            ParsedChange::Statement(statement) => {
-                Box::pin(self.standard(*statement, within)).await?
+            Tree::AlterTable(alter) => Box::pin(self.alter(*alter, scope, memory_bytes)).await?,
+            Tree::Drop(ParsedDrop { names, is_view, if_exists, purge, cascade }) => {
+                drop::objects(&names, drop::Options { is_view, if_exists, purge, cascade }, scope)?
             }
-            ParsedChange::CreateWith(create) => {
-                Box::pin(self.create_with_clauses(create, within)).await?
+            Tree::Ddl(ddl) => Change::Define(self.ddl(ddl, scope)?),
+            Tree::View(view) => Box::pin(self.view_change(view, scope, memory_bytes)).await?,
+            Tree::Index(index) => self.index_change(index, scope)?,
+            Tree::Access(access) => self.access_change(access, scope)?,
+            Tree::History(history) => Change::History(self.history_change(history, scope)?),
+            Tree::Catalog(parsed) => Change::Catalog(self.catalog_change(parsed, scope)?),
+            Tree::Maintenance(parsed) => self.maintenance_change(parsed, scope)?,
+            Tree::CreateExtension => Change::CreateExtension,
+            Tree::Session(_) => return Err(Error::NotAQuery { statement: sql.sql().verb() }),
+            Tree::Query(_) => {
+                return Err(unsupported(format!(
+                    "{} as a change; run it as a query",
+                    sql.sql().verb()
+                )));
             }
-            ParsedChange::CreateExtension => Change::CreateExtension,
-            ParsedChange::Ddl(ddl) => Change::Define(self.ddl(ddl, scope)?),
-            ParsedChange::View(view) => {
-                Box::pin(self.view_change(view, scope, memory_bytes)).await?
-            }
-            ParsedChange::Access(access) => self.access_change(access, scope)?,
-            ParsedChange::Index(index) => self.index_change(index, scope)?,
-            ParsedChange::History(history) => Change::History(self.history_change(history, scope)?),
-            ParsedChange::Catalog(parsed) => Change::Catalog(self.catalog_change(parsed, scope)?),
-            ParsedChange::Pin(pin) => self.pin_change(pin, scope)?,
-            ParsedChange::Maintenance(text) => self.maintenance_change(text, scope)?,
         })
-    }
-
-    /// Analyzes DDL of the standard grammar.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "whatever else there is, is not done")]
-    async fn standard(
-        &self,
-        statement: SqlStatement,
-        (scope, memory_bytes): (&Arc<QueryScope>, usize),
-    ) -> Result<Change, Error> {
-        match statement {
-            SqlStatement::CreateTable(create) => {
-                Ok(self.create(create, (scope, memory_bytes)).await?.into_change())
-            }
-            SqlStatement::AlterTable(alter) => {
-                Box::pin(self.alter(alter, scope, memory_bytes)).await
-            }
-            SqlStatement::Drop {
-                object_type: kind @ (ObjectType::Table | ObjectType::View),
-                if_exists,
-                names,
-                purge,
-                cascade,
-                ..
-            } => {
-                let is_view = kind == ObjectType::View;
-                drop::objects(&names, drop::Options { is_view, if_exists, purge, cascade }, scope)
-            }
-            other => Err(unsupported(statement_name(&other.to_string()))),
-        }
     }
 
     /// Finds the dataset that a statement names, as it is now.
@@ -284,7 +185,7 @@ fn relation_of(name: &ObjectName) -> Result<Relation, Error> {
 
 /// Returns a name that means the table with this name in the catalog, whatever the search path is.
 fn exact_name(stored: &str) -> Vec<Ident> {
-    vec![Ident::new(MAIN), build::name(stored)]
+    vec![Ident::new(MAIN), exact(stored)]
 }
 
 /// Spells a column as the dataset does.
@@ -303,13 +204,4 @@ fn spelled(columns: &Schema, word: &Ident) -> Result<String, Error> {
         name: word.value.clone(),
         suggestion: nearest(&word.value, columns.fields().iter().map(|it| it.name().as_str())),
     })
-}
-
-/// Returns the words that name a statement: its verb, any modifiers, and the type of its object.
-pub(super) fn statement_name(sql: &str) -> String {
-    const MODIFIERS: &str = "OR REPLACE ALTER GLOBAL LOCAL TEMP TEMPORARY UNLOGGED MATERIALIZED \
-                             RECURSIVE UNIQUE CONSTRAINT EXTERNAL FOREIGN VIRTUAL SECURE PERSISTENT";
-    let is_modifier = |word: &&str| MODIFIERS.split(' ').any(|modifier| modifier == *word);
-    let modifiers = sql.split_whitespace().skip(1).take_while(is_modifier).count();
-    sql.split_whitespace().take(modifiers + 2).collect::<Vec<_>>().join(" ")
 }

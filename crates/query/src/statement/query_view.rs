@@ -1,16 +1,17 @@
 //! `CREATE VIEW` over any query: its text with exact names, its sources and its columns.
 
-use crate::parse::printed;
 use alluvium_sql::Reading;
+use alluvium_sql::syntax::printed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
-use datafusion::sql::sqlparser::ast::{Expr, Ident, Select, SelectItem, TableFactor, VisitorMut};
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use datafusion::sql::sqlparser::ast::{
+    Expr, Ident, Query, Select, SelectItem, TableFactor, VisitorMut,
+};
 
-use alluvium_sql::StarExpansion;
+use alluvium_sql::{StarExpansion, parser};
 use alluvium_types::{Definition, Incarnation, QueryView, ViewSource};
 
 use super::Change;
@@ -20,17 +21,16 @@ use crate::error::{Error, invalid, unsupported};
 use crate::identity::{key_named, table_reference};
 use crate::lower::result::with_output_names;
 use crate::name_lookup::{TableOrView, names_in, query_view};
-use crate::parse::table_calls::TableCall;
-use crate::parse::walk::WalkMut as _;
-use crate::parse::{
-    MAIN, Parsed, normalized, parse_single, query_of_view, quoted, quoted_if_needed, split_version,
-    tokenize,
-};
 use crate::plan::Planner;
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::view::settings::stored_query;
 use crate::view_sources::{Renamed, argument, of_argument};
+use alluvium_sql::syntax::table_calls::TableCall;
+use alluvium_sql::syntax::walk::WalkMut as _;
+use alluvium_sql::syntax::{
+    MAIN, has_parameter, normalized, quoted, quoted_if_needed, split_version, tables_in,
+};
 
 const AS_OF: &str = "AS OF in a view; read the view AS OF an index";
 
@@ -39,18 +39,16 @@ impl Planner {
     pub(super) async fn query_view(
         &self,
         (name, replaces, columns): (String, bool, &[Ident]),
-        tokens: Vec<TokenWithSpan>,
+        mut query: Query,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Change, Error> {
-        if tokens.iter().any(|token| matches!(token.token, Token::Placeholder(_))) {
+        if has_parameter(&query) {
             return Err(invalid("a view cannot have parameters"));
         }
-        let parsed = Parsed::of_view(tokens)?;
-        let mut names = names_in(&parsed.relations, scope)?;
+        let query = &mut query;
+        let mut names = names_in(&tables_in(query), scope)?;
         names.names_main = true;
-        let mut statement = parsed.resolve(&names)?;
-        let query = query_of_view(&mut statement)?;
-
+        names.fold(query);
         query.walk_all(&mut QuoteCapitals);
         query.walk_all(&mut QualifySeries);
         name_calls(query);
@@ -168,11 +166,9 @@ struct ExpandStars<'a>(&'a [StarExpansion]);
 
 impl ExpandStars<'_> {
     fn apply(mut self, text: &str) -> Result<String, Error> {
-        let tokens = tokenize(text)?;
-        let mut statement = parse_single(tokens)?;
-        let query = query_of_view(&mut statement)?;
+        let mut query = parser::stored_query(text)?;
         query.walk_all(&mut self);
-        Ok(printed(query))
+        Ok(printed(&query))
     }
 }
 

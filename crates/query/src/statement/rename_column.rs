@@ -2,26 +2,22 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, SelectItem, TableAlias, TableFactor, VisitorMut,
-};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, TableAlias, TableFactor, VisitorMut};
 
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetName, Dialect, ViewSource};
 
 use super::spelled;
 use crate::error::Error;
-use crate::parse::build::{self, Rows};
-use crate::parse::check::Columns;
-use crate::parse::table_calls::TableCall;
-use crate::parse::walk::WalkMut as _;
-use crate::parse::{
-    Relation, parse_predicate, parse_single, printed, query_of_view, quoted_if_needed, tokenize,
-};
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 use crate::view::settings::{of_stored_query, stored_query};
+use alluvium_sql::parser::{self, Fragment, compose, parse_predicate};
+use alluvium_sql::syntax::check::Columns;
+use alluvium_sql::syntax::table_calls::TableCall;
+use alluvium_sql::syntax::walk::WalkMut as _;
+use alluvium_sql::syntax::{Relation, exact, printed, quoted_if_needed};
 
 /// Returns whether a view reads a column of a table.
 pub(super) fn is_read_by_view(
@@ -55,7 +51,7 @@ pub(super) fn view_texts(
             let mut condition = parse_predicate(text)?.expr;
             condition.walk_all(&mut Columns(|word: &Ident| {
                 let is_meant = spelled(&table.arrow, word).is_ok_and(|it| it == column);
-                Ok(if is_meant { build::name(to) } else { word.clone() })
+                Ok::<_, Error>(if is_meant { exact(to) } else { word.clone() })
             }));
             texts.push((name, dialect.stored(&printed(&condition))));
         } else if let Some(record) = catalog::query_view(view, &name)? {
@@ -63,8 +59,7 @@ pub(super) fn view_texts(
             sources
                 .retain(|it| it.name == table.record.name && it.used.iter().any(|it| it == column));
             let (mode, text) = of_stored_query(&record.view.query);
-            let mut statement = parse_single(tokenize(text)?)?;
-            let query = query_of_view(&mut statement)?;
+            let query = &mut *parser::stored_query(text)?;
             if !sources.is_empty()
                 && query.walk_mut(&mut UnderOldName { sources, column, to }).is_continue()
             {
@@ -117,14 +112,20 @@ impl VisitorMut for UnderOldName<'_> {
         if alias.as_ref().is_some_and(|it: &TableAlias| !it.columns.is_empty()) {
             return ControlFlow::Break(());
         }
-        let word = |name: &str| Ident::new(quoted_if_needed(name));
+        let word =
+            |name: &str| Fragment::expr(Expr::Identifier(Ident::new(quoted_if_needed(name))));
         let items = source.used.iter().map(|it| match it == self.column {
-            true => build::item(Expr::Identifier(word(self.to)), it),
-            false => SelectItem::UnnamedExpr(Expr::Identifier(word(it))),
+            true => compose("{} AS {}", [word(self.to), Fragment::name(it)]),
+            false => word(it),
         });
-        let called = alias.as_ref().map_or(table, |it| &it.name).value.clone();
-        *factor =
-            build::subquery(Rows::of(build::table(parts.clone(), None)).select(items), &called);
+        let rows = compose("SELECT {} FROM {}", [Fragment::list(items), Fragment::path(&parts)]);
+        let name = exact(&alias.as_ref().map_or(table, |it| &it.name).value);
+        *factor = TableFactor::Derived {
+            lateral: false,
+            subquery: rows.into_query().into(),
+            alias: Some(TableAlias { explicit: true, name, columns: Vec::new(), at: None }),
+            sample: None,
+        };
         ControlFlow::Continue(())
     }
 }

@@ -15,12 +15,12 @@ use super::ddl::{DdlAction, Reshaping};
 use super::rename_column::view_texts;
 use super::{constraints, identity, spelled};
 use crate::error::{Error, unsupported};
-use crate::parse::build;
-use crate::parse::markers::{IDENTITY, clause_of};
-use crate::parse::normalized;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use alluvium_sql::parser::ddl::identity::IdentityChange;
+use alluvium_sql::syntax::exact;
+use alluvium_sql::syntax::normalized;
 
 pub(super) fn reshaping(table: &DatasetAt, change: ColumnChange) -> Reshaping {
     let table = table.name().to_owned();
@@ -109,11 +109,7 @@ impl Planner {
                 reshaping(table, ColumnChange::Nullable(column, true))
             }
             AlterColumnOperation::SetDefault { value } => {
-                return identity::actions(
-                    (table, column),
-                    &clause_of(IDENTITY, &value).unwrap_or_default(),
-                    scope,
-                );
+                return identity::actions((table, column), IdentityChange::of(&value)?, scope);
             }
             other => return Err(unsupported(format!("ALTER COLUMN ... {other}"))),
         };
@@ -137,7 +133,7 @@ fn add_column(
     mut column: ColumnDef,
     scope: &QueryScope,
 ) -> Result<Vec<DdlAction>, Error> {
-    column.name = build::name(&normalized(&column.name));
+    column.name = exact(&normalized(&column.name));
     let clauses = column_clauses::take(&mut column)?;
     let (name, alter) = (column.name.clone(), |operation| altering(table.name(), operation, scope));
     let required = column_clauses::take_required(&mut column);

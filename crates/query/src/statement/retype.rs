@@ -17,13 +17,13 @@ use super::ddl::{DdlAction, Reshaping};
 use super::{defaults, exact_name, spelled};
 use crate::error::{Error, invalid, unsupported};
 use crate::mode::{SqlMode, zone_named_by};
-use crate::parse::build::{self, Rows};
-use crate::parse::walk::Walk;
-use crate::parse::{has_subquery, normalized};
 use crate::plan::Planner;
 use crate::plan::assignment::mark_single;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use alluvium_sql::parser::{Fragment, compose};
+use alluvium_sql::syntax::walk::Walk;
+use alluvium_sql::syntax::{exact, has_subquery, normalized};
 
 /// One `ALTER COLUMN .. TYPE`.
 pub(super) struct Retype {
@@ -189,8 +189,7 @@ impl Planner {
             let only_casts = retype.only_casts();
             let Retype { to, using, .. } = retype;
             check_text_search(old.declared_types.get(&column), &to)?;
-            let altered =
-                ColumnDef { name: build::name(&column), data_type: to, options: Vec::new() };
+            let altered = ColumnDef { name: exact(&column), data_type: to, options: Vec::new() };
             let (field, own) = self.field(altered, within).await?;
             let new = arrow_field(&field);
             properties.extend(own);
@@ -212,7 +211,7 @@ impl Planner {
                 changes.push(ColumnChange::Computed(column));
             }
         }
-        let rows = (!values.is_empty()).then(|| scope.derive(converted(table, &values)));
+        let rows = (!values.is_empty()).then(|| scope.statement(converted(table, &values)));
         let (table, change) = (table.name().to_owned(), changes.remove(0));
         Ok(DdlAction::Reshape(Reshaping { table, change, further: changes, rows, properties }))
     }
@@ -247,8 +246,9 @@ fn check_text_search(declared: Option<&String>, to: &SqlType) -> Result<(), Erro
 fn converted(table: &DatasetAt, values: &[(String, Expr)]) -> Query {
     let items = (0..).zip(&table.schema.fields).map(|(nth, field)| {
         let value = values.iter().find(|it| it.0 == field.name).map(|it| it.1.clone());
-        let value = value.unwrap_or_else(|| build::column(&[], &field.name));
-        build::item(value, &format!("_alluvium_{nth}"))
+        let value = value.map_or_else(|| Fragment::name(&field.name), Fragment::expr);
+        compose("{} AS {}", [value, Fragment::name(&format!("_alluvium_{nth}"))])
     });
-    Rows::of(build::table(exact_name(table.name()), None)).select(items)
+    let table = Fragment::path(&exact_name(table.name()));
+    compose("SELECT {} FROM {}", [Fragment::list(items), table]).into_query()
 }

@@ -1,69 +1,67 @@
-//! The queries by which the engine reads a table or its changes, built as trees.
+//! The queries by which the engine reads a table or its changes.
 
+use alluvium_sql::parser::{Fragment, compose};
+use alluvium_sql::syntax::calls::text;
+use alluvium_sql::syntax::{Version, VersionedName, exact, quoted};
 use alluvium_types::{DatasetKey, LogIndex};
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
-use datafusion::sql::sqlparser::ast::{
-    Expr, FunctionArg, Ident, SelectItem, TableFactor, TableFunctionArgs, Value,
-};
+use datafusion::sql::sqlparser::ast::{Expr, Value};
 
 use crate::changes::cursor::FeedCursor;
 use crate::identity::table_reference;
-use crate::parse::build::{self, Rows};
-use crate::parse::statement::Statement;
-use crate::parse::{Version, VersionedName, quoted};
+use crate::sql::Statement;
 
 /// The source and the filter of such a query.
 #[must_use]
-pub struct Scan(Rows);
+pub struct Scan {
+    source: Fragment,
+    conditions: Vec<Fragment>,
+}
 
-fn index(at: LogIndex) -> Expr {
-    Expr::value(Value::Number(at.to_string(), true))
+/// A long number is a `bigint` in every dialect.
+fn index(at: LogIndex) -> Fragment {
+    Fragment::expr(Expr::value(Value::Number(at.to_string(), true)))
 }
 
 impl Scan {
+    fn of(source: Fragment) -> Self {
+        Self { source, conditions: Vec::new() }
+    }
+
     /// The rows of the table with this stored name, whatever the search path is.
     pub fn of_table(name: &str) -> Self {
-        Self(Rows::of(build::table(super::exact_name(name), None)))
+        Self::of(Fragment::path(&super::exact_name(name)))
     }
 
     /// The rows of a committed table, whatever its name is.
     pub fn of_key(table: DatasetKey) -> Self {
-        Self(Rows::of(build::table(vec![build::name(&table_reference(table))], None)))
+        Self::of(Fragment::name(&table_reference(table)))
     }
 
     /// The rows of a table at an index.
     pub fn as_of(table: DatasetKey, at: LogIndex) -> Self {
         let name =
             VersionedName { name: table_reference(table), version: Some(Version::Index(at)) };
-        Self(Rows::of(build::table(vec![build::name(&name.join())], None)))
+        Self::of(Fragment::name(&name.join()))
     }
 
     /// The changes of a table after an index.
     pub fn of_changes(table: DatasetKey, after: LogIndex) -> Self {
-        Self::changes([build::text(&quoted(&table_reference(table))), index(after)])
+        let table = Fragment::string(&quoted(&table_reference(table)));
+        Self::of(compose("changes({}, {})", [table, index(after)]))
     }
 
     /// The changes of a table or a view from a cursor up to an index.
     pub fn of_feed(name: &str, start: FeedCursor, end: LogIndex) -> Self {
-        Self::changes([build::text(&quoted(name)), build::text(&start.to_string()), index(end)])
-    }
-
-    fn changes(values: impl IntoIterator<Item = Expr>) -> Self {
-        let mut call = build::table(vec![Ident::new("changes")], None);
-        if let TableFactor::Table { args, .. } = &mut call {
-            let values = values.into_iter().map(|it| FunctionArg::Unnamed(it.into()));
-            *args = Some(TableFunctionArgs { args: values.collect(), settings: None });
-        }
-        Self(Rows::of(call))
+        let [name, start] = [quoted(name), start.to_string()].map(|it| Fragment::string(&it));
+        Self::of(compose("changes({}, {}, {})", [name, start, index(end)]))
     }
 
     /// Keeps the rows in which a column has one of some values.
     pub fn having(self, column: &str, values: &[&str]) -> Self {
-        let (expr, list) =
-            (build::column(&[], column).into(), values.iter().map(|it| build::text(it)).collect());
-        Self(self.0.filter([Expr::InList { expr, list, negated: false }]))
+        self.within(column, values.iter().map(|it| text(it)).collect())
     }
 
     /// Keeps at least the rows in which a column has one of some values, which are not NULL.
@@ -73,39 +71,42 @@ impl Scan {
             let texts = cast(values, &DataType::Utf8)
                 .ok()
                 .filter(|_| is_number || values.data_type().is_string())?;
-            let literal = |text: &str| match is_number {
-                true => Expr::value(Value::Number(text.to_owned(), false)),
-                false => build::text(text),
+            let literal = |value: &str| match is_number {
+                true => Expr::value(Value::Number(value.to_owned(), false)),
+                false => text(value),
             };
             Some(Vec::from_iter(texts.as_string::<i32>().iter().flatten().map(literal)))
         };
         let list = values.iter().map(literals).collect::<Option<Vec<_>>>().map(|it| it.concat());
-        let expr = build::column(&[], column).into();
-        Self(self.0.filter(list.filter(|it| !it.is_empty()).map(|list| Expr::InList {
-            expr,
-            list,
-            negated: false,
-        })))
+        match list.filter(|it| !it.is_empty()) {
+            Some(list) => self.within(column, list),
+            None => self,
+        }
+    }
+
+    fn within(mut self, column: &str, list: Vec<Expr>) -> Self {
+        let expr = Expr::Identifier(exact(column)).into();
+        self.conditions.push(Fragment::expr(Expr::InList { expr, list, negated: false }));
+        self
     }
 
     /// Returns the query for all columns.
     #[must_use]
     pub fn all(self) -> Statement {
-        self.select([SelectItem::Wildcard(Default::default())])
+        self.select(compose("*", []))
     }
 
     /// Returns the query for some columns.
     #[must_use]
     pub fn columns(self, names: &[String]) -> Statement {
-        self.select(names.iter().map(|it| SelectItem::UnnamedExpr(build::column(&[], it))))
+        self.select(Fragment::list(names.iter().map(|it| Fragment::name(it))))
     }
 
-    /// Its text is only shown, in `system.queries`.
-    fn select(self, items: impl IntoIterator<Item = SelectItem>) -> Statement {
-        let query = self.0.select(items);
-        Statement::of_query(
-            &query.to_string().replace(crate::parse::as_of::MARKER, " AS OF ").into(),
-            query,
-        )
+    fn select(self, items: Fragment) -> Statement {
+        let filter = (!self.conditions.is_empty())
+            .then(|| compose(" WHERE {}", [Fragment::join(" AND ", self.conditions)]));
+        let query =
+            compose("SELECT {} FROM {}{}", [items, self.source, filter.unwrap_or_default()]);
+        query.into_internal_query().into()
     }
 }

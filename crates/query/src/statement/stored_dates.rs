@@ -3,7 +3,7 @@
 //! Stored SQL is read in the default date order. The dates of an author with another `DateStyle`
 //! are rewritten with the year first, or refused (ADR 0091).
 
-#![expect(clippy::wildcard_enum_match_arm, reason = "few tokens and expressions are strings")]
+#![expect(clippy::wildcard_enum_match_arm, reason = "few expressions are strings")]
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -12,23 +12,22 @@ use alluvium_rows::cast::{DateOrder, holds_dates};
 use alluvium_types::Dialect;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::sql::sqlparser::ast::{
-    ArrayElemTypeDef, CastKind, DataType as SqlType, Expr, TimezoneInfo, TypedString, Value,
+    ArrayElemTypeDef, CastKind, DataType as SqlType, Expr, Query, TimezoneInfo, TypedString, Value,
     ValueWithSpan, VisitMut, VisitorMut,
 };
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::exact_name;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::lower;
-use crate::parse::build::{self, Rows};
-use crate::parse::statement::Statement;
-use crate::parse::walk::WalkMut as _;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::semantics::date_order::TypedLiterals;
 use crate::semantics::typed_plan;
 use crate::snapshot::DatasetAt;
+use crate::sql::Statement;
+use alluvium_sql::parser::{Fragment, compose};
+use alluvium_sql::syntax::walk::WalkMut as _;
 
 /// The memory of a session that only plans.
 const PLANNING_BYTES: usize = 16 * 1024 * 1024;
@@ -37,28 +36,18 @@ impl Planner {
     /// Rewrites the ambiguous dates in the query of a new view.
     pub(super) async fn rewrite_view_dates(
         &self,
-        tokens: &mut [TokenWithSpan],
+        view: &mut Query,
         scope: &Arc<QueryScope>,
     ) -> Result<(), Error> {
         if scope.mode.style.date_order == DateOrder::default() {
             return Ok(());
         }
-        let query = Statement::from(&*scope.text).with_tokens(tokens.to_vec());
+        let query = scope.statement(view.clone());
         let scope = Arc::new(QueryScope { bound: Arc::default(), ..QueryScope::clone(scope) });
         let names = self.resolve(&query, &scope)?.2;
         Box::pin(self.bind_views(&Vec::from_iter(names.tables()), &scope, PLANNING_BYTES)).await?;
         let literals = self.typed_literals(&query, &scope)?;
-        for token in tokens {
-            match &mut token.token {
-                Token::SingleQuotedString(text)
-                | Token::EscapedStringLiteral(text)
-                | Token::NationalStringLiteral(text)
-                | Token::UnicodeStringLiteral(text) => literals.rewrite(text)?,
-                Token::DollarQuotedString(text) => literals.rewrite(&mut text.value)?,
-                _ => {}
-            }
-        }
-        Ok(())
+        each_string(view, &mut |text| literals.rewrite(text))
     }
 
     /// Rewrites the ambiguous dates in an expression of type `to`, which may read a row of a table.
@@ -71,9 +60,10 @@ impl Planner {
         if order == DateOrder::default() || rewrite_constant(expr, holds_dates(to), order) {
             return Ok(());
         }
-        let rows = table.map(|it| Rows::of(build::table(exact_name(it.name()), None)));
-        let value = build::item(cast_to_dates(expr.clone(), to), "value");
-        let query = scope.derive(rows.unwrap_or_default().select(vec![value]));
+        let from = table.map(|it| compose(" FROM {}", [Fragment::path(&exact_name(it.name()))]));
+        let value = Fragment::expr(cast_to_dates(expr.clone(), to));
+        let query = compose("SELECT {} AS value{}", [value, from.unwrap_or_default()]);
+        let query = scope.statement(query.into_query());
         let literals = self.typed_literals(&query, &Arc::new(scope.clone()))?;
         each_string(expr, &mut |text| literals.rewrite(text))
     }

@@ -1,15 +1,10 @@
-//! A view given as a structure, written as `CREATE VIEW` so that one code path checks all views.
-//!
-//! Names are quoted and the filter cannot end the statement, so it cannot remove a redaction.
+//! A view given as a structure. It becomes a `CREATE VIEW`, so that one code path checks all views.
 
-use datafusion::sql::sqlparser::tokenizer::Token;
-
-use alluvium_types::{DatasetName, ViewColumn};
+use alluvium_sql::parser::{Fragment, compose};
+use alluvium_types::{DatasetName, Redaction, ViewColumn};
 
 use crate::error::{Error, invalid};
-use crate::parse::cursor::{Cursor, words};
-use crate::parse::{quoted, tokenize};
-use crate::view::redaction_clause;
+use crate::sql::Statement;
 
 /// A view that somebody asks for. Nothing of it is checked yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,32 +26,35 @@ impl NewView {
     ///
     /// # Errors
     /// When it has no column, or a filter that goes on behind its condition.
-    pub fn statement(&self) -> Result<String, Error> {
+    pub fn statement(&self) -> Result<Statement, Error> {
         if self.columns.is_empty() {
             return Err(invalid("a view must have at least one column"));
         }
-        let shown = |it: &ViewColumn| format!("{} AS {}", quoted(&it.source), quoted(&it.name));
-        let columns = self.columns.iter().map(shown).collect::<Vec<_>>().join(", ");
-        let (name, base) = (quoted(self.name.as_str()), quoted(self.base.as_str()));
-        let create = if self.replaces { "CREATE OR REPLACE" } else { "CREATE" };
-        let mut text = format!("{create} VIEW {name} AS SELECT {columns} FROM {base}");
-        if let Some(filter) = &self.filter {
-            check_closed(filter)?;
-            // On lines of its own: it may end in a comment.
-            text.push_str(&format!(" WHERE\n{filter}\n"));
-        }
-        Ok(text + &redaction_clause(&self.columns, quoted))
+        let name = Fragment::name;
+        let shown = |it: &ViewColumn| compose("{} AS {}", [name(&it.source), name(&it.name)]);
+        let filter = self.filter.as_deref().map(Fragment::condition).transpose()?;
+        let redactions = Vec::from_iter(self.columns.iter().filter_map(redaction));
+        let redactions = (!redactions.is_empty())
+            .then(|| compose(" WITH REDACTION ({})", [Fragment::list(redactions)]));
+        let parts = [
+            compose(if self.replaces { "CREATE OR REPLACE" } else { "CREATE" }, []),
+            name(self.name.as_str()),
+            Fragment::list(self.columns.iter().map(shown)),
+            name(self.base.as_str()),
+            filter.map(|it| compose(" WHERE {}", [it])).unwrap_or_default(),
+            redactions.unwrap_or_default(),
+        ];
+        Ok(compose("{} VIEW {} AS SELECT {} FROM {}{}{}", parts).into())
     }
 }
 
-/// Refuses a filter that leaves a text or a comment open, or ends the question that it stands in.
-fn check_closed(filter: &str) -> Result<(), Error> {
-    let ends = tokenize(filter)?.iter().any(|token| token.token == Token::SemiColon);
-    let tokens = words(filter)?;
-    let words = Cursor::new(&tokens);
-    let redacts = (0..tokens.len()).any(|at| words.is(at, "WITH") && words.is(at + 1, "REDACTION"));
-    match ends || redacts {
-        true => Err(invalid("the filter of a view must be a single condition")),
-        false => Ok(()),
-    }
+fn redaction(column: &ViewColumn) -> Option<Fragment> {
+    let name = Fragment::name(&column.name);
+    Some(match column.redaction? {
+        Redaction::Null => compose("{} NULL", [name]),
+        Redaction::Hash => compose("{} HASH", [name]),
+        Redaction::Mask { prefix, suffix } => {
+            compose("{} MASK({}, {})", [name, Fragment::number(prefix), Fragment::number(suffix)])
+        }
+    })
 }

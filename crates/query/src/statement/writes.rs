@@ -17,8 +17,8 @@ use arrow::error::ArrowError;
 use alluvium_sql::statement::{Action, ActionKind};
 
 use super::Change;
-use crate::parse::statement::Statement;
 use crate::snapshot::uncommitted::IntermediateTable;
+use crate::sql::Statement;
 
 /// Rows to be added.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use datafusion::sql::sqlparser::ast::{ArrayElemTypeDef, DataType as SqlType, Obj
 
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
 
-use crate::parse::is_main;
+use alluvium_sql::syntax::is_main;
 
 pub use alluvium_sql::any_vector as any_type;
 pub use alluvium_sql::is_vector;

@@ -7,7 +7,7 @@
 use crate::condition::{with_declared_types, with_marks};
 use crate::lower::{columns_of, result::declared_types};
 use crate::mode::SqlMode;
-use crate::parse::statement::Statement;
+use crate::sql::Statement;
 use alluvium_types::Dialect;
 use std::fmt;
 use std::sync::Arc;

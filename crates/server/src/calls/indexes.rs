@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alluvium_engine::IndexInfo;
+use alluvium_engine::{Fragment, IndexInfo, Statement, compose};
 use alluvium_proto::v1;
 use alluvium_types::{ErrorKind, Metric};
 use arrow::array::AsArray as _;
@@ -14,9 +14,9 @@ use futures::TryStreamExt as _;
 use tonic::Status;
 
 use super::{Calls, invalid};
-use crate::convert;
 use crate::failures::status;
 use crate::session_errors::WriteError;
+use crate::{convert, returned};
 
 const METHODS: [&str; 4] = ["hnsw", "ivfpq", "btree", "fts"];
 
@@ -42,9 +42,10 @@ impl Calls {
             Ok((_, indexes))
                 if is_retry || indexes.iter().any(|index| index.name == index_name) =>
             {
-                let (index, table) = (quoted(&index_name, '"'), quoted(&name, '"'));
-                let sql = format!("DROP INDEX {index} ON {table}");
-                return self.execute_ddl(sql, caller).await;
+                let parts = [Fragment::name(&index_name), Fragment::name(&name)];
+                return self
+                    .execute_ddl(compose("DROP INDEX {} ON {}", parts).into(), caller)
+                    .await;
             }
             Ok(_) => {
                 let message = format!("table {name:?} has no index {index_name:?}");
@@ -62,21 +63,24 @@ impl Calls {
         index: &str,
         grid: &BTreeMap<String, Vec<u32>>,
     ) -> Result<v1::WriteResponse, Status> {
-        let axes = Vec::from_iter(grid.iter().map(|(option, values)| {
-            let values = Vec::from_iter(values.iter().map(u32::to_string)).join(", ");
-            format!("{} = ({values})", quoted(option, '"'))
+        let axes = Fragment::list(grid.iter().map(|(option, values)| {
+            let values = Fragment::list(values.iter().copied().map(Fragment::number));
+            compose("{} = ({})", [Fragment::name(option), values])
         }));
-        let grid = if axes.is_empty() { String::new() } else { format!("({})", axes.join(", ")) };
-        self.execute_ddl(format!("ALTER INDEX {} TUNE {grid}", quoted(index, '"')), caller).await
+        let axes = if grid.is_empty() { axes } else { compose(" ({})", [axes]) };
+        let sql = compose("ALTER INDEX {} TUNE{}", [Fragment::name(index), axes]);
+        self.execute_ddl(sql.into(), caller).await
     }
 
     async fn execute_ddl(
         &self,
-        sql: String,
+        sql: Statement,
         caller: Option<v1::Caller>,
     ) -> Result<v1::WriteResponse, Status> {
-        let done = self.execute(v1::ExecuteRequest { caller, sql }).await?;
-        Ok(v1::WriteResponse { index: done.index, count: done.count })
+        let caller = convert::caller_from(caller);
+        let done = Box::pin(self.node.execute_prepared(&caller, &sql, returned::check)).await;
+        let done = self.done(&caller, done).await?;
+        Ok(v1::WriteResponse { index: done.index.0, count: done.count })
     }
 
     /// Compacts a table, then indexes the rows that its indexes do not cover.
@@ -105,10 +109,12 @@ impl Calls {
         let table = self.get_dataset(v1::GetDatasetRequest { name, as_of: None }).await?;
         let indexes = Box::pin(self.node.indexes(&table.name)).await;
         let (_, indexes) = indexes.map_err(|error| self.failed(&error))?;
-        let sql = format!("SELECT count(*) FROM public.{}", quoted(&table.name, '"'));
+        let sql = compose("SELECT count(*) FROM public.{}", [Fragment::name(&table.name)]);
         // The description was a linearizable read, so the local state is recent enough.
-        let count = v1::QueryRequest { sql, local: true, ..v1::QueryRequest::default() };
-        let mut count = Box::pin(self.query_batches(count, Duration::MAX)).await?;
+        let local = v1::ReadOptions { local: true, ..v1::ReadOptions::default() };
+        let options = self.read_options(Some(local), Duration::MAX)?;
+        let count = Box::pin(self.node.query(&sql.into(), options)).await;
+        let mut count = count.map_err(|error| self.failed(&error))?;
         let mut rows = 0;
         while let Some(batch) = count.try_next().await.map_err(|error| self.failed(&error))? {
             let counts = batch.column(0).as_primitive::<Int64Type>();
@@ -143,27 +149,26 @@ pub(super) fn index_stats(index: IndexInfo) -> v1::IndexStats {
     }
 }
 
-/// Writes the statement. Every text of the request is quoted or is one of a fixed set of words.
-fn create_statement(request: &v1::CreateIndexRequest) -> Result<String, Status> {
+fn create_statement(request: &v1::CreateIndexRequest) -> Result<Statement, Status> {
     let v1::CreateIndexRequest { name, column, method, metric, index_name, options, .. } = request;
-    if !METHODS.contains(&method.as_str()) {
+    let Some(method) = METHODS.into_iter().find(|it| it == method) else {
         let known = METHODS.join(", ");
         return Err(invalid(&format!("unknown index method {method:?}: expected one of {known}")));
-    }
-    let index = index_name.as_ref().map(|name| format!("{} ", quoted(name, '"')));
+    };
     let metric = metric.as_deref().map(metric_from).transpose()?;
-    let class = metric.map(|metric| format!(" {}", metric.operator_class()));
-    let (index, class) = (index.unwrap_or_default(), class.unwrap_or_default());
-    let (table, column) = (quoted(name, '"'), quoted(column, '"'));
-    let mut sql = format!("CREATE INDEX {index}ON {table} USING {method} ({column}{class})");
-    if !options.is_empty() {
-        let option = |option: &v1::IndexOption| {
-            format!("{} = {}", quoted(&option.name, '"'), quoted(&option.value, '\''))
-        };
-        let options: Vec<String> = options.iter().map(option).collect();
-        sql.push_str(&format!(" WITH ({})", options.join(", ")));
-    }
-    Ok(sql)
+    let class = metric.map(|metric| compose(metric.operator_class(), []));
+    let option = |option: &v1::IndexOption| {
+        compose("{} = {}", [Fragment::name(&option.name), Fragment::string(&option.value)])
+    };
+    let with = compose(" WITH ({})", [Fragment::list(options.iter().map(option))]);
+    let parts = [
+        index_name.as_ref().map(|it| compose("{} ", [Fragment::name(it)])).unwrap_or_default(),
+        Fragment::name(name),
+        compose(method, []),
+        Fragment::join(" ", [Fragment::name(column)].into_iter().chain(class)),
+        if options.is_empty() { Fragment::default() } else { with },
+    ];
+    Ok(compose("CREATE INDEX {}ON {} USING {} ({}){}", parts).into())
 }
 
 pub(super) fn metric_from(name: &str) -> Result<Metric, Status> {
@@ -171,10 +176,6 @@ pub(super) fn metric_from(name: &str) -> Result<Metric, Status> {
         let known = Metric::ALL.map(Metric::name).join(", ");
         invalid(&format!("unknown metric {name:?}: expected one of {known}"))
     })
-}
-
-fn quoted(text: &str, quote: char) -> String {
-    format!("{quote}{}{quote}", text.replace(quote, &format!("{quote}{quote}")))
 }
 
 #[cfg(test)]
@@ -194,7 +195,7 @@ mod tests {
         };
         let expected = "CREATE INDEX \"i\" ON \"My \"\"docs\"\"\" USING hnsw \
                         (\"e\"\") --\" vector_cosine_ops) WITH (\"m\" = '1'') --')";
-        assert_eq!(create_statement(&request).ok().as_deref(), Some(expected));
+        assert_eq!(create_statement(&request).ok(), Some(expected.into()));
         let request = v1::CreateIndexRequest { method: "hnsw (e) --".to_owned(), ..request };
         let code = create_statement(&request).map_err(|status| status.code());
         assert_eq!(code, Err(tonic::Code::InvalidArgument));

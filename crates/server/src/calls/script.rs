@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use alluvium_engine::{Control, Spoken, statements};
+use alluvium_engine::{Class, Control, Statement, statements};
 use alluvium_proto::v1;
 use alluvium_rows::text::{LargeIntegers, flatten};
 use alluvium_types::ErrorKind;
@@ -34,11 +34,8 @@ impl Calls {
         limit: Duration,
     ) -> Result<BoxStream<'static, Result<v1::SqlResult, Status>>, Status> {
         let script = statements(&std::mem::take(&mut request.sql));
-        let mut script = script.map_err(|error| self.failed(&error.into()))?;
+        let script = script.map_err(|error| self.failed(&error.into()))?;
         check(&script, &request)?;
-        for statement in script.iter_mut().filter(|_| request.explain) {
-            statement.text.insert_str(0, "EXPLAIN ");
-        }
         let state = (self, request, script.into_iter());
         let results = stream::try_unfold(state, move |(calls, request, mut script)| async move {
             let Some(statement) = script.next() else { return Ok(None) };
@@ -50,13 +47,14 @@ impl Calls {
 
     async fn run_statement(
         &self,
-        Spoken { text, what }: Spoken,
+        (statement, class): (Statement, Class),
         request: &v1::RunSqlRequest,
         limit: Duration,
     ) -> Result<v1::SqlResult, Status> {
+        let text = format!("{}{}", if request.explain { "EXPLAIN " } else { "" }, statement.text());
         let (started, sql) = (Instant::now(), text.clone());
         let mut result = TextResult::new(request.max_rows);
-        if what == Control::Change {
+        if class == Class::Change {
             let caller = request.caller.clone();
             let done = self.execute(v1::ExecuteRequest { caller, sql }).await?;
             if !done.arrow_stream.is_empty() {
@@ -86,11 +84,11 @@ impl Calls {
 
 /// Refuses a script before its first statement runs, so that `BEGIN; DELETE ..; ROLLBACK` deletes
 /// nothing.
-fn check(script: &[Spoken], request: &v1::RunSqlRequest) -> Result<(), Status> {
+fn check(script: &[(Statement, Class)], request: &v1::RunSqlRequest) -> Result<(), Status> {
     if script.is_empty() {
         return Err(invalid("no SQL statement given"));
     }
-    let writes = script.iter().filter(|it| it.what == Control::Change).count();
+    let writes = script.iter().filter(|it| it.1 == Class::Change).count();
     if request.as_of.is_some() && 0 < writes {
         return Err(invalid("a statement that changes data cannot run as of an earlier index"));
     }
@@ -100,11 +98,11 @@ fn check(script: &[Spoken], request: &v1::RunSqlRequest) -> Result<(), Status> {
     if 1 < writes && request.caller.as_ref().is_some_and(|caller| caller.session.is_some()) {
         return Err(invalid("a sequence number identifies one write, and the script has several"));
     }
-    let runs = |it: &&Spoken| {
-        matches!(it.what, Control::Question | Control::Change | Control::Show { .. })
+    let runs = |class: &Class| {
+        matches!(class, Class::Query | Class::Change | Class::Session(Control::Show { .. }))
     };
-    let Some(refused) = script.iter().find(|it| !runs(it)) else { return Ok(()) };
-    let start: String = refused.text.chars().take(40).collect();
+    let Some((refused, _)) = script.iter().find(|it| !runs(&it.1)) else { return Ok(()) };
+    let start: String = refused.text().chars().take(40).collect();
     let message = format!("{start:?} needs a connection with a session; no statement was run");
     let hint = "each statement commits by itself here; use the PostgreSQL protocol for \
                 transactions, cursors, COPY and SET";

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use alluvium_engine::{
-    Control, Error, Isolation, Modes, QueryStream, Savepoint, Spoken, Statement, Transaction,
+    Class, Control, Error, Isolation, Modes, QueryStream, Savepoint, Statement, Transaction,
     statements,
 };
 use alluvium_proto::v1;
@@ -84,38 +84,39 @@ impl Calls {
 
 impl Block {
     /// Runs a statement outside a transaction.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others need a transaction")]
     async fn autocommit(
         &mut self,
         calls: &Calls,
-        (what, sql): (&Control, &Statement),
+        (what, sql): (&Class, &Statement),
         request: v1::StatementRequest,
         limit: Duration,
     ) -> Result<Part, Status> {
         match what {
-            Control::Question | Control::Show { .. } => {
+            Class::Query | Class::Session(Control::Show { .. }) => {
                 let query =
                     Box::pin(calls.node.query(sql, calls.read_options(request.read, limit)?)).await;
                 self.first_rows(calls, query).await
             }
             _ if request.read.is_some() => Err(invalid(READ_OPTIONS)),
-            Control::Change if request.queries_only => Ok(Part::IsWrite(true)),
-            Control::Change => {
+            Class::Change if request.queries_only => Ok(Part::IsWrite(true)),
+            Class::Change => {
                 let caller = convert::caller_from(request.caller);
                 let executed =
                     Box::pin(calls.node.execute_prepared(&caller, sql, returned::check)).await;
                 Ok(Part::Done(replies::executed(&calls.done(&caller, executed).await?)))
             }
-            Control::Begin(modes) => {
+            Class::Session(Control::Begin(modes)) => {
                 self.begin(calls, modes, request.caller).await?;
                 Ok(done("BEGIN", calls.node.applied().0))
             }
-            Control::Commit
-            | Control::Rollback
-            | Control::RollbackTo(_)
-            | Control::Savepoint(_)
-            | Control::Release(_) => Err(invalid(NO_TRANSACTION)),
-            _ => Err(invalid(NEEDS_SESSION)),
+            Class::Session(
+                Control::Commit
+                | Control::Rollback
+                | Control::RollbackTo(_)
+                | Control::Savepoint(_)
+                | Control::Release(_),
+            ) => Err(invalid(NO_TRANSACTION)),
+            Class::Session(_) => Err(invalid(NEEDS_SESSION)),
         }
     }
 
@@ -181,15 +182,18 @@ impl Block {
             return Box::pin(self.append(calls, rows)).await;
         }
         let script = statements(&request.sql).map_err(|error| calls.failed(&error.into()))?;
-        let [Spoken { text, what }] = script.as_slice() else {
+        let [(statement, what)] = script.as_slice() else {
             return Err(invalid(&format!("expected one statement, found {}", script.len())));
         };
         if request.no_transaction_control
-            && matches!(what, Control::Begin(_) | Control::Commit | Control::Rollback)
+            && matches!(
+                what,
+                Class::Session(Control::Begin(_) | Control::Commit | Control::Rollback)
+            )
         {
             return Err(invalid("use the client's transaction(), commit() and rollback() methods"));
         }
-        let sql = &parameters::bound(text, &request.parameters)?;
+        let sql = &parameters::bound(statement.clone(), &request.parameters)?;
         match self.transaction {
             None => Box::pin(self.autocommit(calls, (what, sql), request, limit)).await,
             Some(_) if request.read.is_some() => Err(invalid(READ_OPTIONS)),
@@ -197,11 +201,10 @@ impl Block {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the other statements need a session")]
     async fn in_transaction(
         &mut self,
         calls: &Calls,
-        (what, sql): (&Control, &Statement),
+        (what, sql): (&Class, &Statement),
         limit: Duration,
     ) -> Result<Part, Status> {
         let (failed, index) = (|error: Error| calls.failed(&error), calls.node.applied().0);
@@ -214,15 +217,15 @@ impl Block {
                 .ok_or_else(|| invalid(&format!("savepoint {name:?} does not exist")))
         };
         match what {
-            Control::Commit | Control::Rollback => match self
+            Class::Session(end @ (Control::Commit | Control::Rollback)) => match self
                 .transaction
                 .take()
-                .filter(|_| *what == Control::Commit && !self.has_failed)
+                .filter(|_| *end == Control::Commit && !self.has_failed)
             {
                 Some(open) => Ok(done("COMMIT", Box::pin(open.commit()).await.map_err(failed)?.0)),
                 None => Ok(done("ROLLBACK", index)),
             },
-            Control::RollbackTo(name) => {
+            Class::Session(Control::RollbackTo(name)) => {
                 let at = position(name)?;
                 transaction.go_back(self.savepoints[at].1.clone());
                 self.savepoints.truncate(at + 1);
@@ -230,27 +233,29 @@ impl Block {
                 Ok(done("ROLLBACK", index))
             }
             _ if self.has_failed => Err(failed_before()),
-            Control::Savepoint(name) => {
+            Class::Session(Control::Savepoint(name)) => {
                 self.savepoints.push((name.clone(), transaction.save()));
                 Ok(done("SAVEPOINT", index))
             }
-            Control::Release(name) => {
+            Class::Session(Control::Release(name)) => {
                 self.savepoints.truncate(position(name)?);
                 Ok(done("RELEASE", index))
             }
-            Control::Change if self.is_read_only => Err(read_only()),
-            Control::Change => {
+            Class::Change if self.is_read_only => Err(read_only()),
+            Class::Change => {
                 let executed = Box::pin(transaction.execute_prepared(sql)).await.map_err(failed)?;
                 executed.rows.iter().try_for_each(returned::check).map_err(failed)?;
                 Ok(Part::Done(replies::executed(&executed)))
             }
-            Control::Question | Control::Show { .. } => {
+            Class::Query | Class::Session(Control::Show { .. }) => {
                 let query =
                     Box::pin(transaction.query(sql, calls.read_options(None, limit)?)).await;
                 self.first_rows(calls, query).await
             }
-            Control::Begin(_) => Err(invalid("a transaction is already in progress")),
-            _ => Err(invalid(NEEDS_SESSION)),
+            Class::Session(Control::Begin(_)) => {
+                Err(invalid("a transaction is already in progress"))
+            }
+            Class::Session(_) => Err(invalid(NEEDS_SESSION)),
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! It shows only what SQL shows, and lists all tables at one index.
 
-use alluvium_engine::{Caller, Error, Isolation, Node, SqlOptions};
+use alluvium_engine::{Caller, Error, Fragment, Isolation, Node, SqlOptions, Statement, compose};
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
 use arrow_flight::error::FlightError;
@@ -58,9 +58,9 @@ pub(super) async fn tables(node: &Node) -> Result<Vec<Table>, Error> {
         };
         for row in 0..batch.num_rows() {
             let (schema, name, kind) = (text(0, row), text(1, row), text(2, row));
-            let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
-            let question = format!("SELECT * FROM {}.{}", quoted(&schema), quoted(&name));
-            let columns = catalog.describe(&question).await?.columns;
+            let parts = [Fragment::name(&schema), Fragment::name(&name)];
+            let query = Statement::from(compose("SELECT * FROM {}.{}", parts));
+            let columns = catalog.describe_prepared(&query).await?.columns;
             let columns = columns.unwrap_or_else(|| Schema::empty().into());
             tables.push(Table { schema, name, kind, columns });
         }

@@ -2,7 +2,7 @@
 //!
 //! A table that is created or replaced appears with all of its rows at one index.
 
-use alluvium_engine::{Caller, Error, Isolation, Node};
+use alluvium_engine::{Caller, CopyTable, Error, Fragment, Isolation, Node, Statement, compose};
 use arrow_flight::sql::server::PeekableFlightDataStream;
 use arrow_flight::sql::{CommandStatementIngest, TableExistsOption, TableNotExistOption};
 use futures::StreamExt as _;
@@ -62,14 +62,9 @@ pub(super) async fn take(
     }
 }
 
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 /// Returns the statement that would add rows with these columns.
-fn insert(name: &str, columns: &arrow::datatypes::Schema) -> String {
-    let columns: Vec<String> = columns.fields().iter().map(|field| quoted(field.name())).collect();
-    format!("INSERT INTO {} ({}) VALUES (NULL)", quoted(name), columns.join(", "))
+fn insert(name: &str, columns: &arrow::datatypes::Schema) -> Statement {
+    CopyTable::exact(name, columns.fields().iter().map(|it| it.name().as_str())).insert().into()
 }
 
 async fn append(node: &Node, name: &str, incoming: &mut Incoming) -> Result<u64, Status> {
@@ -109,8 +104,8 @@ async fn make(
     let begun = node.begin(Caller::named(ACTOR), Isolation::Snapshot).await;
     let mut transaction = begun.map_err(failed)?.implicit(true);
     if replaces {
-        let drop = format!("DROP TABLE {}", quoted(name));
-        transaction.execute(&drop).await.map_err(failed)?;
+        let drop = Statement::from(compose("DROP TABLE {}", [Fragment::name(name)]));
+        transaction.execute_prepared(&drop).await.map_err(failed)?;
     }
     let first = incoming.next().await?;
     transaction.create_table(name, &incoming.columns()?).map_err(failed)?;

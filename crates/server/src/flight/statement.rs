@@ -85,7 +85,7 @@ impl Handle {
     }
 
     pub(super) fn statement(&self) -> Result<Statement, Status> {
-        parameters::bound(&self.text, &self.values)
+        parameters::bound(Statement::from(&self.text), &self.values)
     }
 
     pub(super) fn to_bytes(&self) -> Bytes {

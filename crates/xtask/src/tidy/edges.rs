@@ -230,7 +230,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("fuser", &["world"]),
     ("parquet", &["parquet", "ingest", "cli"]),
     // The state machine derives the encoding of its records; only `types::codec` frames and decodes.
-    ("bincode", &["types", "state-machine", "query"]),
+    ("bincode", &["types", "state-machine", "sql", "query"]),
 ];
 
 /// Crates that never see a column: they move bytes, or decide. Nor do those that the simulator is made of.
@@ -301,6 +301,7 @@ mod tests {
     fn a_heavy_dependency_outside_its_owner_is_caught() {
         caught("alluvium-engine", "rocksdb", &["`rocksdb` belongs to metastore"]);
         caught("alluvium-engine", "datafusion", &["belongs to query"]);
+        caught("alluvium-sql", "datafusion-sql", &["belongs to query"]);
         caught("alluvium-query", "datafusion-common", &[]);
         caught(
             "alluvium-engine",

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use alluvium_import::{Changes, Commit, Followed, Layout, LogOffset, Position, Verdict};
+use alluvium_query::{Fragment, Statement, compose};
 use alluvium_state_machine::record::FollowPhase;
 use alluvium_types::limits::TRANSACTION_STEPS_MAX;
 use alluvium_types::{DataType, LogIndex, LogWitness, TableProgress};
@@ -234,23 +235,21 @@ impl<'a> Applier<'a> {
         layout: &Layout,
         keys: &[&Vec<String>],
     ) -> Result<Vec<RecordBatch>, Error> {
-        let quoted = |text: &str, quote: &str| {
-            format!("{quote}{}{quote}", text.replace(quote, &quote.repeat(2)))
-        };
         let equal = |(name, value): (&str, &String)| {
             // Text compares with every other type of key.
             let is_boolean =
                 table.schema.field(name).is_some_and(|it| it.data_type == DataType::Boolean);
-            let cast = if is_boolean { "::boolean" } else { "" };
-            format!("{} = {}{cast}", quoted(name, "\""), quoted(value, "'"))
+            let template = if is_boolean { "{} = {}::boolean" } else { "{} = {}" };
+            compose(template, [Fragment::name(name), Fragment::string(value)])
         };
         let condition = |key: &&Vec<String>| {
-            layout.key_names().into_iter().zip(*key).map(equal).collect::<Vec<_>>().join(" AND ")
+            Fragment::join(" AND ", layout.key_names().into_iter().zip(*key).map(equal))
         };
-        let (name, mut found) = (quoted(table.record.name.as_str(), "\""), Vec::new());
+        let mut found = Vec::new();
         for keys in keys.chunks(KEYS_PER_QUERY) {
-            let any = keys.iter().map(condition).collect::<Vec<_>>().join(" OR ");
-            let query = format!("SELECT * FROM {name} WHERE {any}");
+            let name = Fragment::name(table.record.name.as_str());
+            let any = Fragment::join(" OR ", keys.iter().map(condition));
+            let query = Statement::from(compose("SELECT * FROM {} WHERE {}", [name, any]));
             let options = SqlOptions::default();
             for rows in Box::pin(self.follower.importer.executor.sql(&query, options))
                 .await?

@@ -163,7 +163,7 @@ impl<'a> Request<'a> {
             }
             // An object was created after the statement had listed them. One on a branch stays.
             Err(Error::Rejected(Rejection::Definition(DefinitionFault::SchemaNotEmpty(..))))
-                if self.sql.mentions("CASCADE") && reads.conflicts < CASCADE_RETRIES_MAX =>
+                if self.sql.drops_schema_contents() && reads.conflicts < CASCADE_RETRIES_MAX =>
             {
                 Err(STALE)
             }

@@ -84,7 +84,7 @@ fn new_name(step: &Step) -> Option<&DatasetName> {
 /// Returns the schemas, if a statement may put an object into one. Schemas have no history, so they
 /// are listed before the statement resolves its names.
 pub(crate) fn schemas_for(sql: &Statement, view: &dyn View) -> Result<BTreeSet<String>, Error> {
-    match ["CREATE", "ALTER", "UNDROP"].iter().any(|word| sql.mentions(word)) {
+    match sql.is_definition() {
         true => Ok(catalog::namespaces(view)?.into_iter().map(|(name, _)| name).collect()),
         false => Ok(BTreeSet::new()),
     }

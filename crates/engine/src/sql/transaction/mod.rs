@@ -257,7 +257,7 @@ impl Transaction {
     ///
     /// # Errors
     /// If the statement is invalid.
-    pub async fn intake(&self, insert: &str) -> Result<Intake, Error> {
+    pub async fn intake(&self, insert: &Statement) -> Result<Intake, Error> {
         let mut pending = self.seen();
         Arc::make_mut(&mut pending).is_copy = true;
         let seen = (&pending, &self.executor.proposer.who.rights);

@@ -9,8 +9,8 @@ use super::identifiers::quoted;
 use super::relations::{Relation, oid_of_name};
 use super::tables::{Columns, flags, lists, numbers, optional_lists, optional_texts, texts};
 use crate::error::Error;
-use crate::parse::{check, printed};
 use crate::scope::QueryScope;
+use alluvium_sql::syntax::{check, printed};
 
 /// A constraint. One with an index has that index's OID.
 pub(super) struct Listed<'a> {

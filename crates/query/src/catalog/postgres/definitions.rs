@@ -20,12 +20,12 @@ use super::identifiers::{named, quoted};
 use super::relations::{Relation, relations};
 use crate::error::Error;
 use crate::name_lookup::object;
-use crate::parse::walk::WalkMut as _;
-use crate::parse::{MAIN, parse_single, printed, sql_statement_mut, tokenize};
 use crate::schemas::split;
 use crate::scope::QueryScope;
 use crate::view::redaction_clause;
 use crate::view_sources::Renamed;
+use alluvium_sql::syntax::walk::WalkMut as _;
+use alluvium_sql::syntax::{MAIN, printed};
 
 /// What a function says the making of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -155,11 +155,9 @@ fn query_text(view: &QueryView, scope: &QueryScope) -> Result<String, Error> {
     if renamed.0.is_empty() {
         return Ok(query.to_owned());
     }
-    let tokens = tokenize(query)?;
-
-    let mut statement = parse_single(tokens)?;
-    sql_statement_mut(&mut statement)?.walk_all(&mut renamed);
-    Ok(printed(sql_statement_mut(&mut statement)?))
+    let mut query = alluvium_sql::parser::stored_query(query)?;
+    query.walk_all(&mut renamed);
+    Ok(printed(&query))
 }
 
 /// Returns what a view asks; nothing for what is none of somebody's.

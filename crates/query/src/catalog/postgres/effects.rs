@@ -17,27 +17,17 @@ use crate::functions::Plain;
 use crate::scope::QueryScope;
 use crate::sequences;
 use crate::snapshot::effects::{Effects, LockCall};
+use crate::sql::TAKING_LOCKS;
 
-/// Those with `try` return whether they have the lock; the others wait for it.
-const TAKING: [&str; 8] = [
-    "pg_advisory_lock",
-    "pg_advisory_lock_shared",
-    "pg_advisory_xact_lock",
-    "pg_advisory_xact_lock_shared",
-    "pg_try_advisory_lock",
-    "pg_try_advisory_lock_shared",
-    "pg_try_advisory_xact_lock",
-    "pg_try_advisory_xact_lock_shared",
-];
 const RELEASING: [&str; 2] = ["pg_advisory_unlock", "pg_advisory_unlock_shared"];
 
 type Call = fn(&QueryScope, &[Option<&str>]) -> Result<Option<i64>, Error>;
 
 /// Returns whether a call of the function matters although its result is not used.
 pub(crate) fn has_effect(function: &str) -> bool {
-    ["nextval", "setval", "pg_advisory_unlock_all"]
+    ["nextval", "setval", "set_config", "pg_advisory_unlock_all"]
         .iter()
-        .chain(&TAKING)
+        .chain(&TAKING_LOCKS)
         .chain(&RELEASING)
         .any(|it| *it == function)
 }
@@ -55,7 +45,7 @@ pub(crate) fn effect_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = 
         let call = move |row: &[Option<&str>]| Ok(call(&scope, row)?.map(|it| it.to_string()));
         Plain::of_texts((name, arguments), call).returning(DataType::Int64)
     });
-    let locks = TAKING.into_iter().chain(RELEASING).map(|name| lock(name, Arc::clone(scope)));
+    let locks = TAKING_LOCKS.into_iter().chain(RELEASING).map(|name| lock(name, Arc::clone(scope)));
     let own = [next_value(Arc::clone(scope)), release_all(Arc::clone(scope))];
     others.into_iter().chain(own).chain(locks).map(|function| function.volatile().into())
 }

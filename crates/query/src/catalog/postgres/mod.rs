@@ -16,9 +16,9 @@ use datafusion_pg_catalog::pg_catalog::context::EmptyContextProvider;
 use datafusion_pg_catalog::pg_catalog::setup_pg_catalog;
 
 use crate::error::Error;
-use crate::parse::CATALOG;
 use crate::scope::QueryScope;
 use crate::semantics::power_and_age;
+use alluvium_sql::syntax::CATALOG;
 
 mod built_in;
 mod constraints;

@@ -21,10 +21,10 @@ use super::{PG_CATALOG, current_database, types};
 use crate::error::Error;
 use crate::functions::Plain;
 use crate::name_lookup::{object, table_not_found};
-use crate::parse::{MAIN, normalized};
 use crate::schemas::search_path;
 use crate::scope::QueryScope;
 use crate::sequences;
+use alluvium_sql::syntax::{MAIN, normalized};
 
 /// The catalog of one query, read when a function first needs it.
 struct Objects {

@@ -24,9 +24,9 @@ use super::relations::{Relation, relations, schemas};
 use super::{INFORMATION_SCHEMA, InformationSchema, PG_CATALOG};
 use crate::error::{Error, invalid};
 use crate::name_lookup::object;
-use crate::parse::{SYSTEM, is_main};
 use crate::scope::QueryScope;
 use crate::system;
+use alluvium_sql::syntax::{SYSTEM, is_main};
 
 /// Whoever is let in, as Postgres calls them.
 const PUBLIC: &str = "public";

@@ -22,13 +22,13 @@ use super::sequences::{self, Sequence};
 use super::types::{PgType, column_type};
 use super::{INFORMATION_SCHEMA, PG_CATALOG};
 use crate::error::Error;
-use crate::parse::{MAIN, SYSTEM, check};
 use crate::schemas::split;
 use crate::scope::QueryScope;
 use crate::search::description::{definition, keys, predicate};
 use crate::snapshot::DatasetAt;
 use crate::system;
 use crate::view::ViewAt;
+use alluvium_sql::syntax::{MAIN, SYSTEM, check};
 
 /// Numbers below it are Postgres' own.
 const FIRST_FREE: u64 = 16_384;

@@ -2,8 +2,8 @@
 
 use super::functions::OWNER_NUMBER;
 use super::tables::{Columns, flags, numbers, texts};
-use crate::parse::CATALOG;
 use crate::scope::QueryScope;
+use alluvium_sql::syntax::CATALOG;
 
 /// The predefined role `pg_database_owner`.
 pub(super) const BUILT_IN_OWNER: i32 = 6_171;

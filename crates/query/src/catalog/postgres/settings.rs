@@ -1,6 +1,6 @@
 //! `current_setting`, `set_config` and `pg_settings`.
 //!
-//! `set_config` only returns its value: the connection has applied it (see `control::set_config`).
+//! `set_config` records each call that the query makes. The connection applies them when it has ended.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use datafusion::logical_expr::{
 };
 
 use super::tables::{Columns, texts};
-use crate::error::Error;
+use crate::error::{Error, unsupported};
+use crate::stats::{Setting, SettingCalls};
 
 /// Settings that programs ask for by name where there is no session.
 const FIXED: [(&str, &str); 10] = [
@@ -33,7 +34,7 @@ const FIXED: [(&str, &str); 10] = [
 type Values = Option<Arc<BTreeMap<String, String>>>;
 
 /// Returns the functions over the settings of a session, if there is one.
-pub(crate) fn settings(values: &Values) -> [ScalarUDF; 2] {
+pub(crate) fn settings(values: &Values, calls: &SettingCalls) -> [ScalarUDF; 2] {
     let (name, setting) = (DataType::Utf8, DataType::Utf8);
     let asked = vec![
         TypeSignature::Exact(vec![name.clone()]),
@@ -47,7 +48,7 @@ pub(crate) fn settings(values: &Values) -> [ScalarUDF; 2] {
             signature: Signature::one_of(asked, Volatility::Stable),
         }),
         ScalarUDF::from(SetConfig {
-            has_session: values.is_some(),
+            calls: values.is_some().then(|| calls.clone()),
             signature: Signature::exact(changed, Volatility::Volatile),
         }),
     ]
@@ -103,7 +104,8 @@ impl ScalarUDFImpl for CurrentSetting {
 /// `set_config(name, value, is_local)`, which returns the value.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct SetConfig {
-    has_session: bool,
+    /// `None` without a session.
+    calls: Option<SettingCalls>,
     signature: Signature,
 }
 
@@ -121,14 +123,19 @@ impl ScalarUDFImpl for SetConfig {
     }
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
-        let what = match (self.has_session, &arguments.args[0]) {
-            (false, _) => "set_config outside a PostgreSQL session",
-            // The connection has not applied a name from `pg_settings`.
-            (true, ColumnarValue::Array(names)) if !names.is_empty() => {
-                "set_config with arguments other than three constants"
-            }
-            (true, _) => return Ok(arguments.args[1].clone()),
-        };
-        Err(Error::NotSupported { what: what.to_owned() }.into())
+        let outside = || unsupported("set_config outside a PostgreSQL session");
+        let calls = self.calls.as_ref().ok_or_else(outside)?;
+        let column = |nth: usize| arguments.args[nth].to_array(arguments.number_rows);
+        let (names, values, are_local) = (column(0)?, column(1)?, column(2)?);
+        let rows = names.as_string::<i32>().iter().zip(values.as_string::<i32>());
+        for ((name, value), is_local) in rows.zip(are_local.as_boolean()) {
+            let missing = || Error::refused("22004", "set_config needs a name".to_owned());
+            calls.add(Setting {
+                name: name.ok_or_else(missing)?.to_lowercase(),
+                value: value.map(str::to_owned),
+                is_local: is_local == Some(true),
+            })?;
+        }
+        Ok(ColumnarValue::Array(values))
     }
 }

@@ -8,8 +8,8 @@ use alluvium_types::TextFormat;
 
 use super::PG_CATALOG;
 use crate::lower::result::TYPMOD_OFFSET;
-use crate::parse::MAIN;
 use crate::vector;
+use alluvium_sql::syntax::MAIN;
 
 pub(super) const VECTOR: i32 = vector::OID.cast_signed();
 pub(super) const VECTOR_ARRAY: i32 = vector::ARRAY_OID.cast_signed();

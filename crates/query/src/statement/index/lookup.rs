@@ -4,9 +4,9 @@ use alluvium_types::TEMPORARY_SCHEMA;
 
 use crate::catalog::postgres::relations::{IndexEntry, index_entries};
 use crate::error::Error;
-use crate::parse::{Relation, normalized};
 use crate::schemas;
 use crate::scope::QueryScope;
+use alluvium_sql::syntax::{Relation, normalized};
 
 /// What a statement does with the index that it names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

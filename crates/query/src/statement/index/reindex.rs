@@ -7,34 +7,13 @@ use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::{Definition, IndexChange, NewIndex};
 
 use super::lookup::Purpose;
-use crate::error::{Error, unsupported};
-use crate::parse::Relation;
-use crate::parse::cursor::Cursor;
+use crate::error::Error;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::search::description::column_names;
 use crate::snapshot::DatasetAt;
 use crate::statement::Change;
 use crate::statement::ddl::{Ddl, DdlAction};
-
-#[derive(Debug)]
-pub(crate) struct ParsedReindex {
-    name: Vec<Ident>,
-    is_table: bool,
-}
-
-impl ParsedReindex {
-    /// Reads what follows the verb.
-    pub(super) fn read(words: &mut Cursor<'_>) -> Result<Self, Error> {
-        let is_table = words.take("TABLE");
-        if !is_table && !words.take("INDEX") {
-            return Err(unsupported("this form of REINDEX; use REINDEX INDEX or REINDEX TABLE"));
-        }
-        words.take("CONCURRENTLY");
-        let name = words.name()?;
-        words.end().map(|()| Self { name, is_table })
-    }
-}
 
 /// Returns the definition of an index, without its name.
 pub(in crate::statement) fn copy_of(index: &IndexRecord, table: &DatasetAt) -> NewIndex {
@@ -46,13 +25,14 @@ impl Planner {
     /// The index of a key or a unique constraint has no files, and needs no step.
     pub(super) fn reindex(
         &self,
-        ParsedReindex { name, is_table }: ParsedReindex,
+        name: Vec<Ident>,
+        is_table: bool,
         scope: &QueryScope,
     ) -> Result<Change, Error> {
         let (table, own) = if is_table {
             (self.dataset(&name.into(), scope)?, None)
         } else {
-            let index = self.find_index(&Relation { parts: name }, Purpose::Reindex, scope)?;
+            let index = self.find_index(name, Purpose::Reindex, scope)?;
             match index.table {
                 Some(table) => (table, Some(index.name)),
                 // Fails as `ALTER INDEX` does: for the privilege first, and then for the name.

@@ -1,51 +1,17 @@
-//! `ALTER INDEX .. TUNE` and `ALTER INDEX .. SET EVALUATION`.
+//! `ALTER INDEX .. SET EVALUATION`.
 
 use datafusion::sql::sqlparser::ast::Ident;
-use datafusion::sql::sqlparser::tokenizer::Token;
 
 use alluvium_state_machine::catalog;
-use alluvium_types::limits::QUEUED_TRIALS_MAX;
-use alluvium_types::{DataType, Field, Schema, TrialRequest, TuningChange};
+use alluvium_types::{DataType, Field, Schema, TuningChange};
 
-use super::{NamedIndex, setting, value};
+use super::NamedIndex;
 use crate::error::{Error, invalid};
-use crate::parse::cursor::Cursor;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 
 /// The columns of an evaluation set: a vector, and the keys of the rows that it should find.
 pub const EVALUATION_COLUMNS: [&str; 2] = ["query", "expected"];
-
-/// Reads what follows `TUNE`. A grid becomes a trial for each combination of its values.
-pub(super) fn request(words: &mut Cursor<'_>) -> Result<TuningChange, Error> {
-    if words.take("CANCEL") {
-        return Ok(TuningChange::Cancel);
-    }
-    let mut trials = vec![TrialRequest::new()];
-    let axis = |words: &mut Cursor<'_>| {
-        let option = words.ident()?.value.to_lowercase();
-        words.expect_sign(&Token::Eq, "=")?;
-        let one = |words: &mut Cursor<'_>| setting(&option, &value(words)?);
-        let values = if words.sign(&Token::LParen) { words.list(one)? } else { vec![one(words)?] };
-        if trials[0].iter().any(|it| it.name() == option) {
-            return Err(invalid(format!("option {option} is specified more than once")));
-        }
-        if QUEUED_TRIALS_MAX < trials.len() * values.len() {
-            return Err(invalid(format!(
-                "a grid can have at most {QUEUED_TRIALS_MAX} combinations"
-            )));
-        }
-        trials = trials
-            .iter()
-            .flat_map(|it| values.iter().map(|next| [&it[..], &[*next]].concat()))
-            .collect();
-        Ok(())
-    };
-    if words.sign(&Token::LParen) {
-        words.list(axis)?;
-    }
-    Ok(TuningChange::Enqueue(trials))
-}
 
 /// Returns the key of a table, if `set` can judge an index on `column`.
 ///

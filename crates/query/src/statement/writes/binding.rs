@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::logical_expr::ExplainOption;
-use datafusion::sql::parser::Statement as Tree;
 use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
 
+use alluvium_sql::parser::{self, Sql};
 use alluvium_sql::statement::{self as bound, BoundStatement, Effect, Part, Plan, Write};
 use alluvium_sql::{Reading, WriteOptions};
 
@@ -16,14 +16,14 @@ use super::{Modification, NewRows, Returning, Step, Work};
 use crate::error::{Error, unsupported};
 use crate::exec::error_mapping::from_datafusion;
 use crate::lower::{self, SessionCatalog};
-use crate::parse::statement::Statement;
-use crate::parse::{is_write, parse_change, precedence};
 use crate::plan::Planner;
 use crate::plan::bound::{Binding, BoundQuery};
 use crate::scope::QueryScope;
 use crate::semantics::Typing;
 use crate::snapshot::DatasetAt;
+use crate::sql::Statement;
 use crate::statement::Change;
+use alluvium_sql::syntax::{is_write, precedence};
 
 /// What the parts of a bound statement need to become those of a [`Change`].
 struct Parts<'a> {
@@ -158,20 +158,14 @@ impl Planner {
         scope: &QueryScope,
         memory_bytes: usize,
     ) -> Result<Option<Statement>, Error> {
-        let Some(Tree::Explain(explain)) = sql.is_explain().then(|| sql.tree()).transpose()? else {
-            return Ok(None);
-        };
-        let option = lower::explain_option(&explain);
+        let explained = sql.whole().filter(|it| it.is_explain()).map(Sql::query).transpose()?;
+        let Some(query) = explained.filter(|it| is_write(&it.body)) else { return Ok(None) };
+        let option = lower::explain_option(&query);
         let option = option.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
-        let Tree::Statement(tree) = *explain.statement else { return Ok(None) };
-        if !is_write(&tree) {
-            return Ok(None);
-        }
-        if option.analyze {
+        if option.as_ref().is_some_and(|it| it.analyze) {
             return Err(unsupported("EXPLAIN ANALYZE of a write; use EXPLAIN"));
         }
-        let query = self.first_query(sql, *tree, scope, Some(option), memory_bytes);
-        query.await.map(Some)
+        self.first_query(sql, query.body, scope, option, memory_bytes).await.map(Some)
     }
 
     /// Returns the query that another node has offered to distribute: a write's is its first.
@@ -181,9 +175,11 @@ impl Planner {
         scope: &QueryScope,
         memory_bytes: usize,
     ) -> Result<Statement, Error> {
-        match sql.is_change() {
-            true => self.first_query(&sql, parse_change(&sql)?, scope, None, memory_bytes).await,
-            false => Ok(sql),
+        match sql.is_change().then(|| sql.sql().parse()).transpose()? {
+            Some(parser::Statement::Write(tree)) => {
+                self.first_query(&sql, *tree, scope, None, memory_bytes).await
+            }
+            Some(_) | None => Ok(sql),
         }
     }
 

@@ -17,7 +17,6 @@ use crate::error::{Error, unsupported};
 use crate::exec::error_mapping::from_datafusion;
 use crate::lower::SessionCatalog;
 use crate::name_lookup::TableOrView;
-use crate::parse::{Names, precedence};
 use crate::plan::columns::result_columns;
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
@@ -26,6 +25,7 @@ use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::{BoundColumns, IntermediateTable};
 use crate::statement::create_table::bound_columns;
 use crate::statement::{constraints, defaults};
+use alluvium_sql::syntax::{Names, precedence};
 
 pub(super) struct Tables<'a> {
     pub(super) session: SessionCatalog<'a>,

@@ -17,11 +17,12 @@ use alluvium_sql::{postgres_name, write_in};
 
 use super::names::write_of;
 use crate::error::Error;
-use crate::parse::walk::Walk as _;
-use crate::parse::{Names, Relation, build, has_subquery, tables_in};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use alluvium_sql::parser::compose;
+use alluvium_sql::syntax::walk::Walk as _;
+use alluvium_sql::syntax::{Names, Relation, has_subquery, tables_in};
 
 pub(super) struct Folder<'a> {
     pub(super) planner: &'a Planner,
@@ -56,7 +57,8 @@ fn swap_source(write: &mut SqlStatement, other: &mut Option<Box<Query>>) {
         SqlStatement::Insert(insert) => std::mem::swap(&mut insert.source, other),
         SqlStatement::Merge(merge) => {
             if let TableFactor::Derived { subquery, .. } = &mut merge.source {
-                let other = other.get_or_insert_with(|| build::template("SELECT 1").into());
+                let other =
+                    other.get_or_insert_with(|| compose("SELECT 1", []).into_query().into());
                 std::mem::swap(subquery, other);
             }
         }

@@ -12,13 +12,13 @@ use alluvium_state_machine::catalog;
 use super::folding::Folder;
 use crate::error::Error;
 use crate::name_lookup::prefer_lowercase;
-use crate::parse::walk::WalkMut as _;
-use crate::parse::{has_subquery, locking, printed, tables_in};
 use crate::plan::{Planner, row_locks};
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 use crate::statement::layout::is_range_of;
 use crate::statement::{Unqualified, relation_of};
+use alluvium_sql::syntax::walk::WalkMut as _;
+use alluvium_sql::syntax::{has_subquery, locking, printed, tables_in};
 
 /// The longest condition that the log records with a delete.
 const PREDICATE_BYTES_MAX: usize = 64 * 1024;
