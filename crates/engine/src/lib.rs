@@ -155,7 +155,7 @@ pub use {
     },
     alluvium_query::{FileBatches, FileOpener, LocalFile},
     alluvium_rows::cast::{
-        ArrayLiteral, DateOrder, Zone, cast, parse_interval, plain_decimal, with_zone,
+        ArrayLiteral, DateOrder, Zone, cast, parse_interval, plain_decimal, unpadded, with_zone,
     },
     alluvium_rows::formatted::canonical_text,
     alluvium_rows::{cast::decode_hex, formatted::format_of as text_format},

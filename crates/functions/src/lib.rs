@@ -24,7 +24,7 @@ mod value;
 pub use error::Error;
 pub use function::Function;
 pub use quoting::quoted_if_needed;
-pub use resolution::{Kind, is_declared, names, parameters, resolve, result_formats};
+pub use resolution::{Kind, is_declared, kind_of, names, parameters, resolve, result_formats};
 pub use types::Type;
 
 #[cfg(test)]

@@ -35,10 +35,16 @@ static TABLE: LazyLock<BTreeMap<&str, Vec<Overload>>> = LazyLock::new(|| {
 
 /// Returns the name of each function.
 pub fn names() -> impl Iterator<Item = (&'static str, Kind)> {
-    TABLE.iter().map(|(name, overloads)| match overloads[0].kernel {
-        Kernel::Scalar(_) => (*name, Kind::Scalar),
-        Kernel::Aggregate(_) => (*name, Kind::Aggregate),
-        Kernel::OrderedSet(_) => (*name, Kind::OrderedSet),
+    TABLE.keys().filter_map(|name| Some((*name, kind_of(name)?)))
+}
+
+/// Returns how a function is called.
+#[must_use]
+pub fn kind_of(name: &str) -> Option<Kind> {
+    Some(match TABLE.get(name)?[0].kernel {
+        Kernel::Scalar(_) => Kind::Scalar,
+        Kernel::Aggregate(_) => Kind::Aggregate,
+        Kernel::OrderedSet(_) => Kind::OrderedSet,
     })
 }
 

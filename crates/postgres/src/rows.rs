@@ -286,7 +286,14 @@ impl Rows {
             };
             let values =
                 values.map_err(|error| Failure::new(state::OUT_OF_RANGE, error.to_string()));
-            self.in_text_form(as_described(values?, described)?, sent)
+            let mut values = as_described(values?, described)?;
+            if Described::is_unsized(described)
+                && crate::types::leaf(values.data_type()).is_decimal()
+            {
+                values = alluvium_engine::unpadded(&values)
+                    .map_err(|error| Failure::new(state::INTERNAL, error.to_string()))?;
+            }
+            self.in_text_form(values, sent)
                 .map(|values| Column::new(values, sent))
                 .map_err(|reason| Failure::new(state::INTERNAL, reason))
         };

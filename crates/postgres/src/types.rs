@@ -85,11 +85,20 @@ pub(crate) fn column_type(field: &Field) -> Result<Type, Failure> {
     }
 }
 
+/// The types of parameters that are bound as text, with their own types and those of their arrays.
+static FORMATS: [(DataType, Type, Type); 3] = [
+    (Described::UUID, Type::UUID, Type::UUID_ARRAY),
+    (Described::JSON, Type::JSON, Type::JSON_ARRAY),
+    (Described::JSONB, Type::JSONB, Type::JSONB_ARRAY),
+];
+
 /// Returns the PostgreSQL type of a parameter whose type was inferred.
 pub(crate) fn parameter_type(inferred: &DataType) -> Option<Type> {
     match inferred {
-        _ if *inferred == Described::UUID => Some(Type::UUID),
-        DataType::List(it) if *it.data_type() == Described::UUID => Some(Type::UUID_ARRAY),
+        _ if let Some(own) = FORMATS.iter().find(|it| it.0 == *inferred) => Some(own.1.clone()),
+        DataType::List(of) if let Some(own) = FORMATS.iter().find(|it| it.0 == *of.data_type()) => {
+            Some(own.2.clone())
+        }
         _ if Described::is_oid_array(inferred) => Some(Type::OID_ARRAY),
         other => pg_type(other).ok(),
     }

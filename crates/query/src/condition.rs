@@ -3,7 +3,6 @@
 //! It must be immutable: it has the same value for a row on every node and at any time.
 
 use crate::mode::SqlMode;
-use crate::semantics::Typing;
 use crate::sql::Statement;
 use datafusion::common::tree_node::TreeNode as _;
 use datafusion::logical_expr::ExprSchemable as _;
@@ -23,7 +22,6 @@ use alluvium_sql::parser::{self, parse_predicate};
 use alluvium_types::TextFormat;
 
 use crate::error::{Error, PredicateFault};
-use crate::semantics::typed_expr;
 use alluvium_sql::syntax::{Names, has_subquery, precedence};
 
 /// Marks the text columns that have a format.
@@ -41,8 +39,11 @@ pub(crate) fn with_marks(
 /// Marks the text columns that have a declared type.
 pub(crate) fn with_declared_types(columns: &Schema, declared: &BTreeMap<String, String>) -> Schema {
     let mut fields = columns.fields().to_vec();
-    for field in fields.iter_mut().filter(|it| it.data_type().is_string()) {
-        if let Some(name) = declared.get(field.name()) {
+    for field in &mut fields {
+        let has_own = field.data_type().is_string()
+            || field.data_type().is_decimal()
+            || field.data_type().is_list();
+        if let Some(name) = declared.get(field.name()).filter(|_| has_own) {
             let marks = Arc::make_mut(field).metadata_mut();
             marks.insert(alluvium_sql::DECLARED_TYPE.to_owned(), name.clone());
         }
@@ -89,7 +90,6 @@ pub(crate) fn row_value(
         return refused(PredicateFault::Subquery);
     }
     let schema = DFSchema::try_from(Arc::clone(columns))?;
-    let typing = Typing::of(&parsed, mode.clone())?;
     let marked = DFSchema::try_from(marked)?;
     let expr = crate::lower::expr(&parsed, &marked, state, mode)?;
     if let Some(reason) = fault_of(&expr)? {
@@ -98,7 +98,7 @@ pub(crate) fn row_value(
     if let Some(reason) = fault_of_type(&expr.get_type(&schema)?) {
         return refused(reason);
     }
-    typed_expr(expr, schema, &typing)
+    Ok(expr)
 }
 
 /// Finds the first part of an expression whose value depends on more than one row and its text.

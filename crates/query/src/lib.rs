@@ -132,6 +132,7 @@ mod metrics;
 // Errors, their messages and their SQLSTATEs.
 mod error;
 
+pub use alluvium_sql::UNSIZED_NUMERIC;
 pub use alluvium_sql::parser::ddl::{AccessStatement, Password};
 pub use alluvium_sql::parser::session::{
     Control, Copy, CopyColumns, CopyFormat, CopyRows, CopyTable, Discard, Modes,

@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use alluvium_functions::Type;
 use alluvium_rows::cast::{
-    DateOrder, assign, cast, cast_in, error_message, holds_dates, with_zone,
+    DateOrder, assign, cast, cast_in, error_message, holds_dates, with_zone, without_padding,
 };
+pub(crate) use alluvium_sql::zone_named_by;
+use alluvium_sql::{has_other_text, local_zone};
 use alluvium_types::Dialect;
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
@@ -59,10 +61,7 @@ impl TextStyle {
 fn float_text(value: f64, digits: i8) -> String {
     let digits = i32::from(digits.max(1));
     let places = |count: i32| count.unsigned_abs() as usize;
-    let trimmed = |text: &str| match text.contains('.') {
-        true => text.trim_end_matches('0').trim_end_matches('.').to_owned(),
-        false => text.to_owned(),
-    };
+    let trimmed = |text: &str| without_padding(text).to_owned();
     let text = format!("{value:.*e}", places(digits - 1));
     match text.split_once('e').and_then(|(front, back)| Some((front, back.parse::<i32>().ok()?))) {
         Some((_, exponent)) if (-4..digits).contains(&exponent) => {
@@ -104,21 +103,6 @@ impl Distribution {
     }
 }
 
-/// Returns the zone that a type of instants, or of lists of them, names.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others hold no instants")]
-pub(crate) fn zone_named_by(data_type: &DataType) -> Option<&str> {
-    match data_type {
-        DataType::Timestamp(_, zone) => zone.as_deref(),
-        DataType::List(element) => zone_named_by(element.data_type()),
-        _ => None,
-    }
-}
-
-/// Returns whether PostgreSQL prints the values of a type in another way than Arrow does.
-pub(crate) fn has_other_text(data_type: &DataType) -> bool {
-    data_type.is_floating() || data_type.is_temporal() || data_type.is_binary()
-}
-
 impl SqlMode {
     pub(crate) fn of(state: &SessionState) -> Self {
         state.config().get_extension::<Self>().as_deref().cloned().unwrap_or_default()
@@ -131,11 +115,7 @@ impl SqlMode {
     /// Returns the zone in which the instants of a type are read and computed, unless that is the
     /// one that the type names.
     pub(crate) fn zone_for(&self, data_type: &DataType) -> Option<Arc<str>> {
-        match (zone_named_by(data_type)?, &self.zone) {
-            ("UTC" | "+00:00", zone) => zone.clone(),
-            (own, Some(zone)) => (self.is_postgresql() || own == &**zone).then(|| Arc::clone(zone)),
-            (_, None) => self.is_postgresql().then(|| "UTC".into()),
-        }
+        local_zone(data_type, self.dialect, self.zone.as_deref())
     }
 
     /// Returns PostgreSQL's text for each value, or for each element of lists.

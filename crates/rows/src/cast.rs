@@ -30,7 +30,7 @@ pub use date_order::{DateOrder, holds_dates};
 pub use interval_text::parse as parse_interval;
 pub use local::{cast_in, with_zone};
 pub use message::error_message;
-pub use numbers::plain_decimal;
+pub use numbers::{Loss, loss, plain_decimal, unpadded, without_padding};
 pub use times::{nanos_per, without_offset};
 pub use zone::Zone;
 

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_engine::{Identity, Node};
+use alluvium_engine::{Described, Identity, Node};
 use alluvium_stdx::boxed_impl;
 use alluvium_types::ErrorKind;
 use arrow::datatypes::{DataType, Field, Schema};
@@ -168,9 +168,16 @@ boxed_impl!(
             let described = described.map_err(|error| flight.failed(&error))?;
             // Drivers run a statement without result columns as an update.
             let columns = described.columns.map_or_else(Schema::empty, |columns| as_sent(&columns));
+            let is_json = |it: &DataType| [Described::JSON, Described::JSONB].contains(it);
             let parameters =
                 (1..).zip(&described.parameters).map(|(number, data_type): (usize, _)| {
-                    let data_type = data_type.clone().unwrap_or(DataType::Utf8);
+                    // JSON is sent as text.
+                    let mut data_type = data_type.clone().unwrap_or(DataType::Utf8);
+                    if is_json(&data_type) {
+                        data_type = DataType::Utf8;
+                    } else if matches!(&data_type, DataType::List(of) if is_json(of.data_type())) {
+                        data_type = DataType::new_list(DataType::Utf8, true);
+                    }
                     Field::new(format!("${number}"), data_type, true)
                 });
             let parameters = Schema::new(parameters.collect::<Vec<_>>());

@@ -36,6 +36,7 @@ pub(crate) mod writes;
 
 use alluvium_types::Dialect;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use arrow::datatypes::Schema;
 use sqlparser::ast;
@@ -44,7 +45,6 @@ use sqlparser::tokenizer::Location;
 pub use self::catalog_types::CatalogType;
 pub use self::dialect::IN_DIALECT;
 pub(crate) use self::dialect::number as exact_number;
-pub use self::literals::double_of;
 pub use self::names::postgres_name;
 use self::scope::{Clause, Level, Scope};
 pub use self::set_functions::{SINGLE_VALUE, is_set_function};
@@ -70,12 +70,14 @@ pub enum Reading {
     Released,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Options {
     pub reading: Reading,
     pub dialect: Dialect,
-    /// Whether the session has another time zone than UTC.
-    pub has_zone: bool,
+    /// The session's time zone, unless that is UTC.
+    pub zone: Option<Arc<str>>,
+    /// Whether the session has floats written with fewer digits.
+    pub rounds_floats: bool,
     /// Whether the query is that of a view, which returns each `jsonb` key of a group as `jsonb`.
     pub is_view: bool,
 }
@@ -143,7 +145,7 @@ pub fn bind_expr(
         binder.level().scope = Scope::of_table(Vec::new(), columns);
         binder.expr_in(Clause::windowed("a condition"), expr)
     })?;
-    binder.coercion().expr(&mut expr);
+    binder.coercion().expr(&mut expr)?;
     Ok((expr, binder.columns))
 }
 
@@ -168,12 +170,12 @@ impl<'a> Binder<'a> {
     }
 
     fn decorrelator(&mut self) -> Decorrelator<'_> {
-        let (catalog, dialect) = (&*self.catalog, self.options.dialect);
-        Decorrelator { catalog, dialect, columns: &mut self.columns, copies: &mut self.copies }
+        let (catalog, options) = (&*self.catalog, &self.options);
+        Decorrelator { catalog, options, columns: &mut self.columns, copies: &mut self.copies }
     }
 
     fn types(&self) -> Types<'_> {
-        Types { catalog: self.catalog, columns: &self.columns, dialect: self.options.dialect }
+        Types::new(self.catalog, &self.columns, &self.options)
     }
 
     fn type_of(&self, expr: &Expr) -> SqlType {
@@ -181,8 +183,13 @@ impl<'a> Binder<'a> {
     }
 
     fn coercion(&mut self) -> Coercion<'_> {
-        let (options, is_condition) = (self.options, self.is_condition);
-        Coercion { catalog: self.catalog, columns: &mut self.columns, options, is_condition }
+        Coercion {
+            catalog: self.catalog,
+            columns: &mut self.columns,
+            options: &self.options,
+            is_condition: self.is_condition,
+            first_terms: BTreeMap::new(),
+        }
     }
 
     /// Returns a query as the root of a plan: sorted, with the names of its result, and decorrelated.
@@ -195,16 +202,14 @@ impl<'a> Binder<'a> {
         let rel = Op::Project(list.collect()).over([output.rel]);
         let assigned = rel.columns().into_iter().zip(assigned.iter().cloned()).collect();
         let rel = self.decorrelator().rel(rel)?;
-        Ok(self.completed(rel, assigned))
+        self.completed(rel, assigned)
     }
 
     /// Applies the last passes to a plan without correlation. Some of its columns are assigned.
-    fn completed(&mut self, mut rel: Rel, assigned: BTreeMap<ColumnId, SqlType>) -> Rel {
+    fn completed(&mut self, mut rel: Rel, assigned: BTreeMap<ColumnId, SqlType>) -> Result<Rel> {
         crate::volatile::evaluate_once(&mut rel, &mut self.columns);
-        let mut coercion = self.coercion();
-        coercion.rel(&mut rel);
-        coercion.parameters(&rel, assigned);
-        rel
+        self.coercion().plan(&mut rel, assigned)?;
+        Ok(rel)
     }
 
     /// Adds a column of the current query, with the type of a value.

@@ -36,6 +36,17 @@ pub enum FunctionKind {
     Window,
 }
 
+/// The functions that a name stands for.
+#[derive(Debug, Clone)]
+pub struct Callee {
+    /// The catalog's first name for it, if it has several.
+    pub name: String,
+    /// Its name in the function library, if that has it.
+    pub library: Option<&'static str>,
+    /// Whether the catalog has a function of its own, perhaps beside that of the library.
+    pub is_own: bool,
+}
+
 /// What decides the signature of a call.
 #[derive(Debug, Clone)]
 pub enum Argument<'a> {
@@ -48,7 +59,8 @@ pub enum Argument<'a> {
 pub struct Signature {
     /// Its own name, if it is called by another.
     pub name: String,
-    /// The types that the arguments of a scalar function are converted to, if one of them has none.
+    /// The types that the arguments of a scalar function are converted to, if one of them has none or
+    /// they must be vectors.
     pub parameters: Vec<DataType>,
     pub result: DataType,
 }
@@ -57,7 +69,9 @@ pub struct Signature {
 pub trait Catalog {
     fn table(&mut self, name: &[String]) -> Result<Table>;
 
-    /// Calls a table function with constants. Returns `None` if the call is not of a table.
+    fn has_table_function(&self, name: &str) -> bool;
+
+    /// Calls a table function with typed constants. Returns `None` if it does not take them.
     fn table_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Table>>;
 
     fn function(&self, name: &str) -> Result<FunctionKind>;
@@ -65,8 +79,7 @@ pub trait Catalog {
     /// Returns a type that is not built into SQL, such as `vector(3)`.
     fn extension_type(&self, name: &ast::DataType) -> Result<Option<FieldRef>>;
 
-    /// Returns whether it has a function of its own by a name, which the library may have too.
-    fn has_own(&self, function: &str) -> bool;
+    fn callee(&self, function: &str) -> Callee;
 
     /// Returns its own function for a call, if that takes the arguments.
     fn signature(&self, call: &Call, arguments: Vec<Argument<'_>>) -> Option<Signature>;

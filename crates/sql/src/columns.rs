@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
 
+use arrow::datatypes::DataType;
+
 use crate::bind::CatalogType;
+use crate::decimal::Decimal;
 use crate::expr::Expr;
 use crate::sql_type::SqlType;
 
@@ -44,6 +47,11 @@ pub struct Columns {
     columns: Vec<Column>,
     /// By their numbers.
     parameters: BTreeMap<usize, Parameter>,
+    has_parameters: bool,
+    /// Whether all parameters have the types that the statement gives them.
+    pub(crate) are_parameters_typed: bool,
+    /// The decimal that was written for each positive double, by its bits.
+    exact_values: BTreeMap<u64, Decimal>,
 }
 
 impl Columns {
@@ -84,6 +92,39 @@ impl Columns {
     #[must_use]
     pub fn parameter(&self, number: usize) -> Option<&SqlType> {
         self.parameters.get(&number).map(|it| &it.sql_type)
+    }
+
+    /// Returns the type in which a parameter without a value is planned. By default, that is text.
+    #[must_use]
+    pub fn planned_parameter(&self, number: Option<usize>) -> DataType {
+        match number.and_then(|it| self.parameter(it)).map_or(DataType::Utf8, SqlType::data_type) {
+            // Its value will bring its own precision and scale.
+            decimal if decimal.is_decimal() => DataType::Decimal128(10, 0),
+            other => other,
+        }
+    }
+
+    #[must_use]
+    pub fn has_parameters(&self) -> bool {
+        self.has_parameters
+    }
+
+    pub(crate) fn note_parameter(&mut self) {
+        self.has_parameters = true;
+    }
+
+    /// Where a statement has both 1.5 and 1.50, both get the longer scale, and stay equal.
+    pub(crate) fn add_exact_value(&mut self, double: f64, decimal: Decimal) {
+        let known = self.exact_values.entry(double.to_bits()).or_insert(decimal);
+        if known.scale < decimal.scale {
+            *known = decimal;
+        }
+    }
+
+    pub(crate) fn exact_value(&self, double: f64) -> Option<Decimal> {
+        let found = *self.exact_values.get(&double.abs().to_bits())?;
+        let sign = if double.is_sign_negative() { -1 } else { 1 };
+        Some(Decimal { unscaled: sign * found.unscaled, ..found })
     }
 }
 

@@ -11,8 +11,8 @@ mod conditions;
 mod domain;
 mod subqueries;
 
-use alluvium_types::Dialect;
-
+pub(crate) use self::conditions::may_fail;
+use crate::bind::Options;
 use crate::catalog::Catalog;
 use crate::columns::{ColumnId, ColumnSet, Columns};
 use crate::error::{Result, unsupported};
@@ -26,15 +26,14 @@ const COUNTS: [&str; 3] = ["approx_distinct", "count", "regr_count"];
 
 pub(crate) struct Decorrelator<'a> {
     pub(crate) catalog: &'a dyn Catalog,
-    pub(crate) dialect: Dialect,
+    pub(crate) options: &'a Options,
     pub(crate) columns: &'a mut Columns,
     pub(crate) copies: &'a mut Copies,
 }
 
 impl Decorrelator<'_> {
     fn type_of(&self, value: &Expr) -> SqlType {
-        Types { catalog: self.catalog, columns: self.columns, dialect: self.dialect }
-            .of_value(value)
+        Types::new(self.catalog, self.columns, self.options).of_value(value)
     }
 
     /// The result may have more columns, unless its root is a projection.
@@ -141,7 +140,7 @@ impl Decorrelator<'_> {
         // A work table can be read only once, so it has no domain.
         let is_forced = left.reads_work_table();
         let pulled = (!is_volatile).then(|| self.pull(right.clone(), &outer, is_forced));
-        let is_safe = |it: &Expr| is_forced || guard.is_empty() || !conditions::may_fail(it);
+        let is_safe = |it: &Expr| is_forced || guard.is_empty() || !may_fail(it);
         let (right, conditions) = match pulled.flatten().filter(|it| it.1.iter().all(is_safe)) {
             Some(pulled) => pulled,
             None if is_forced => {

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use alluvium_functions::Function;
 use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, Field, FieldRef, IntervalMonthDayNano};
 use sqlparser::ast::{BinaryOperator, WindowFrame};
 
 use crate::columns::{ColumnId, ColumnSet};
+use crate::decimal::Decimal;
+pub(crate) use crate::internal::{Internal, Rounding};
 use crate::rel::Rel;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -79,9 +82,15 @@ pub enum Literal {
     Boolean(bool),
     Int(i32),
     Integer(i64),
-    Decimal { unscaled: i128, precision: u8, scale: i8 },
+    Decimal {
+        unscaled: i128,
+        precision: u8,
+        scale: i8,
+    },
     Unsigned(u64),
     Double(f64),
+    /// A double, and the decimal that was written for it. Only a typed expression has one.
+    Exact(f64, Box<Decimal>),
     Text(String),
     Bytes(Vec<u8>),
     Interval(IntervalMonthDayNano),
@@ -110,23 +119,16 @@ pub enum SubqueryKind {
     Quantified { op: BinaryOperator, is_all: bool },
 }
 
-/// The functions that an engine provides for the binder. No statement can name them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Internal {
-    /// The element of an array. It fails if there are several.
-    OnlyRow,
-    /// A count or an array, with zero or an empty array for NULL.
-    OrEmpty,
-    /// Bytes that are equal exactly if all arguments are identical, NULLs included.
-    RowKey,
-    /// The numbers from one to the length of the longest of some arrays.
-    Positions,
-    /// The `bigint` of a `LIMIT` or `OFFSET`. It fails if that is negative.
-    RowCount,
-    /// Its argument, whose text has this format.
-    Known(TextFormat),
-    /// Bytes that are equal for equal `jsonb` values. They sort by type and value, or else as text.
-    DocumentKey { is_by_value: bool },
+/// Who computes the result of a call.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub enum Evaluator {
+    /// The call is not typed yet, or depends on the value of a parameter.
+    #[default]
+    Undecided,
+    /// The catalog's own function.
+    Catalog,
+    /// An overload of the function library, and the type of its result.
+    Library(Function, DataType),
 }
 
 /// A call. Its operands are the arguments, the filter, the partition keys and the sort keys.
@@ -148,6 +150,7 @@ pub struct Call {
     pub order: Vec<Order>,
     pub frame: Option<WindowFrame>,
     pub exclusion: Option<Exclusion>,
+    pub evaluator: Evaluator,
 }
 
 /// The rows that `EXCLUDE` removes from a window frame.
@@ -178,8 +181,8 @@ impl Call {
         Self { name, arguments, is_array: self.is_array, ..Self::default() }
     }
 
-    fn positional(name: &str, count: usize) -> Box<Self> {
-        Box::new(Self { name: name.to_owned(), arguments: vec![None; count], ..Self::default() })
+    pub(crate) fn named(name: &str, count: usize) -> Self {
+        Self { name: name.to_owned(), arguments: vec![None; count], ..Self::default() }
     }
 }
 
@@ -216,16 +219,23 @@ impl Expr {
 
     pub(crate) fn call(name: &str, args: impl Into<Vec<Self>>) -> Self {
         let args = args.into();
-        Kind::Call(Call::positional(name, args.len())).of(args)
+        Kind::Call(Call::named(name, args.len()).into()).of(args)
+    }
+
+    /// Returns a call that needs no typing.
+    pub(crate) fn call_of_catalog(name: &str, args: impl Into<Vec<Self>>) -> Self {
+        let args = args.into();
+        let call = Call { evaluator: Evaluator::Catalog, ..Call::named(name, args.len()) };
+        Kind::Call(call.into()).of(args)
     }
 
     pub(crate) fn aggregate(name: &str, argument: Self) -> Self {
-        Kind::Aggregate(Call::positional(name, 1)).of([argument])
+        Kind::Aggregate(Call::named(name, 1).into()).of([argument])
     }
 
     /// Returns a call of a window function without arguments.
     pub(crate) fn ranking(name: &str, partition: Vec<Self>, order: &[SortKey]) -> Self {
-        let mut call = Kind::Window(Call::positional(name, 0)).of(partition);
+        let mut call = Kind::Window(Call::named(name, 0).into()).of(partition);
         call.add_order(order);
         call
     }

@@ -15,9 +15,11 @@
 mod bind;
 mod catalog;
 mod columns;
+mod decimal;
 mod decorrelate;
 mod error;
 mod expr;
+mod internal;
 pub mod markers;
 pub mod parser;
 mod rel;
@@ -34,17 +36,22 @@ pub use bind::text_search::DECLARED_TYPE;
 pub use bind::writes::{ASSIGN, WriteOptions, bind_write, column_named, keeps_digits, write_in};
 pub use bind::{
     Bound, CatalogType, IN_DIALECT, Options, Reading, SINGLE_VALUE, StarExpansion, bind_expr,
-    bind_query, double_of, is_set_function, postgres_name,
+    bind_query, is_set_function, postgres_name,
 };
 pub use catalog::{
-    Argument, Catalog, Definition, FunctionKind, Intermediate, Signature, Table, WriteCatalog,
+    Argument, Callee, Catalog, Definition, FunctionKind, Intermediate, Signature, Table,
+    WriteCatalog,
 };
 pub use columns::{Column, ColumnId, ColumnSet, Columns};
+pub use decimal::Decimal;
 pub use error::Error;
 pub use expr::{
-    Call, Exclusion, Expr, Internal, Kind, Literal, Order, SortKey, SubqueryKind, Unary,
+    Call, Evaluator, Exclusion, Expr, Kind, Literal, Order, SortKey, SubqueryKind, Unary,
 };
+pub use internal::{Internal, Rounding};
 pub use rel::{Aggregate, Computed, JoinKind, Op, Rel, Sharing};
 pub use sql_type::{SqlType, any_vector, is_vector};
-pub use types::{UNSIZED_NUMERIC, declared_type, field_of, format_named};
-pub use typing::operator_function;
+pub use types::{NUMERIC_SCALE, UNSIZED_NUMERIC, declared_type, field_of, format_named};
+pub use typing::{
+    has_other_text, local_zone, operator_function, positional, with_floats_as_text, zone_named_by,
+};

@@ -61,9 +61,12 @@ pub enum Op {
     UnionAll,
     Intersect {
         is_all: bool,
+        /// Once it is typed, for each column the left and the right value that are compared.
+        keys: Vec<Expr>,
     },
     Except {
         is_all: bool,
+        keys: Vec<Expr>,
     },
     /// The second input reads the [`Op::WorkTable`] with this id.
     Recursive {
@@ -113,6 +116,7 @@ macro_rules! expressions {
     ($op:expr, $iter:ident) => {
         match $op {
             Op::Values { rows, .. } => rows.$iter().flatten().collect(),
+            Op::Intersect { keys, .. } | Op::Except { keys, .. } => keys.$iter().collect(),
             Op::Filter(all) | Op::Join(_, all) => all.$iter().collect(),
             Op::Project(all) | Op::Extend(all) | Op::Window(all) | Op::Unnest(all) => {
                 all.$iter().map(|(_, value)| value).collect()
@@ -126,8 +130,6 @@ macro_rules! expressions {
             | Op::Scan { .. }
             | Op::Distinct
             | Op::UnionAll
-            | Op::Intersect { .. }
-            | Op::Except { .. }
             | Op::Recursive { .. }
             | Op::WorkTable { .. }
             | Op::Shared(..) => Vec::new(),

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use alluvium_functions::Type;
 use alluvium_rows::formatted::format_of;
-use alluvium_types::{TextFormat, declared_length};
+use alluvium_types::{TextFormat, declared_length, element_format};
 use arrow::datatypes::{DataType, Field};
 
-use crate::DECLARED_TYPE;
+use crate::{DECLARED_TYPE, UNSIZED_NUMERIC};
 
 /// Names the element of a vector whose dimensions are not known.
 const VECTOR: &str = "vector";
@@ -18,6 +18,11 @@ pub enum SqlType {
     Unknown,
     /// A number, a time, plain text, a vector or another type that Arrow describes in full.
     Plain(DataType),
+    /// A `numeric` without a size, in the type that holds it. A decimal is written without trailing
+    /// zeros. A double was computed from exact numbers only, and is rounded as they are.
+    Numeric(DataType),
+    /// A rank or a length. It is a `UInt64` that has a sign in arithmetic.
+    Count,
     /// `varchar`, or with `is_fixed` `char`.
     Character {
         is_fixed: bool,
@@ -54,6 +59,7 @@ pub fn is_vector(data_type: &DataType) -> bool {
 }
 
 impl SqlType {
+    pub(crate) const APPROXIMATE: Self = Self::Numeric(DataType::Float64);
     pub(crate) const BIGINT: Self = Self::Plain(DataType::Int64);
     pub(crate) const BOOLEAN: Self = Self::Plain(DataType::Boolean);
     pub(crate) const DOUBLE: Self = Self::Plain(DataType::Float64);
@@ -78,9 +84,24 @@ impl SqlType {
     /// Returns the type of a field that is marked with its format or its declared type.
     #[must_use]
     pub fn of_field(field: &Field) -> Self {
-        let declared = || Self::character(field.metadata().get(DECLARED_TYPE)?);
-        let text = format_of(field).map(Self::Formatted).or_else(declared);
-        text.unwrap_or_else(|| Self::of(field.data_type()))
+        let declared = field.metadata().get(DECLARED_TYPE);
+        let text = format_of(field).map(Self::Formatted).or_else(|| Self::character(declared?));
+        if let Some(format) = declared.and_then(|it| element_format(it)) {
+            return Self::of(field.data_type()).with_text(&Self::Formatted(format));
+        }
+        let is_unsized = declared.is_some_and(|it| it == UNSIZED_NUMERIC);
+        text.unwrap_or_else(|| Self::of(field.data_type()).unsized_if(is_unsized))
+    }
+
+    /// Returns the name by which a table declares a `numeric` without a size, or an array of `uuid`
+    /// or JSON.
+    #[must_use]
+    pub fn declared_name(&self) -> Option<String> {
+        match self {
+            Self::Numeric(stored) if stored.is_decimal() => Some(UNSIZED_NUMERIC.to_owned()),
+            Self::Array(element) => Some(format!("{}[]", element.format()?.name())),
+            _ => None,
+        }
     }
 
     /// Reads a name of [`crate::declared_type`].
@@ -89,12 +110,13 @@ impl SqlType {
         Some(Self::Character { is_fixed, length: declared_length(name) })
     }
 
-    /// Returns the Arrow type of its values. That of a computed number or time may have other digits.
+    /// Returns the Arrow type of its values.
     #[must_use]
     pub fn data_type(&self) -> DataType {
         match self {
             Self::Unknown => DataType::Null,
-            Self::Plain(data_type) => data_type.clone(),
+            Self::Plain(data_type) | Self::Numeric(data_type) => data_type.clone(),
+            Self::Count => DataType::UInt64,
             Self::Character { .. } | Self::Formatted(_) | Self::Implied(_) => DataType::Utf8,
             Self::Array(element) => DataType::new_list(element.data_type(), true),
             Self::Row(fields) => DataType::Struct(
@@ -164,9 +186,34 @@ impl SqlType {
         }
     }
 
-    /// Returns whether it is a plain type that satisfies `test`.
+    /// Returns whether it is a number or a plain type, and satisfies `test`.
     pub(crate) fn is(&self, test: fn(&DataType) -> bool) -> bool {
-        matches!(self, Self::Plain(data_type) if test(data_type))
+        match self {
+            Self::Plain(data_type) | Self::Numeric(data_type) => test(data_type),
+            Self::Count => test(&DataType::UInt64),
+            _ => false,
+        }
+    }
+
+    /// Returns whether it is a decimal without a size, or an array of them.
+    #[must_use]
+    pub fn is_unsized(&self) -> bool {
+        matches!(self.innermost(), Self::Numeric(stored) if stored.is_decimal())
+    }
+
+    /// Removes the size of a decimal, also within arrays.
+    #[must_use]
+    pub fn unsized_if(self, is_unsized: bool) -> Self {
+        match self {
+            Self::Array(element) if is_unsized => element.unsized_if(true).array(),
+            Self::Plain(stored) if is_unsized && stored.is_decimal() => Self::Numeric(stored),
+            other => other,
+        }
+    }
+
+    /// Makes a double that stands for a `numeric` a plain one.
+    pub(crate) fn settled(self) -> Self {
+        if self == Self::APPROXIMATE { Self::DOUBLE } else { self }
     }
 
     pub(crate) fn is_text(&self) -> bool {

@@ -14,8 +14,8 @@ use sqlparser::parser::Parser;
 
 use crate::error::Result;
 use crate::{
-    Argument, Call, Catalog, Columns, Definition, Expr, FunctionKind, Intermediate, Signature,
-    SqlType, Table, WriteCatalog, any_vector,
+    Argument, Call, Callee, Catalog, Columns, Definition, Expr, FunctionKind, Intermediate,
+    Signature, SqlType, Table, WriteCatalog, any_vector,
 };
 
 fn parsed(sql: &str) -> ast::Statement {
@@ -60,6 +60,10 @@ impl Catalog for Tables {
         Ok(self.add(&name[0], columns_of(&name[0])))
     }
 
+    fn has_table_function(&self, _name: &str) -> bool {
+        false
+    }
+
     fn table_function(&mut self, _name: &str, _args: &[Expr]) -> Result<Option<Table>> {
         Ok(None)
     }
@@ -77,14 +81,19 @@ impl Catalog for Tables {
         Ok(None)
     }
 
-    fn has_own(&self, function: &str) -> bool {
-        !alluvium_functions::is_declared(function)
+    fn callee(&self, function: &str) -> Callee {
+        let library = alluvium_functions::names().map(|it| it.0).find(|it| *it == function);
+        let is_own = library.is_none() || function == "date_trunc";
+        Callee { name: function.to_owned(), library, is_own }
     }
 
     fn signature(&self, call: &Call, arguments: Vec<Argument<'_>>) -> Option<Signature> {
         let result = match (call.name.as_str(), &arguments[..]) {
             ("array_agg", [Argument::Of(element)]) => DataType::new_list(element.clone(), true),
             ("array_prepend", [_, Argument::Of(own)]) | ("max", [Argument::Of(own)]) => own.clone(),
+            ("sum", [Argument::Of(DataType::Decimal128(all, scale))]) => {
+                DataType::Decimal128(all + 10, *scale)
+            }
             ("count", _) => DataType::Int64,
             ("random", []) => DataType::Float64,
             _ => return None,

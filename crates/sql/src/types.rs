@@ -12,11 +12,10 @@ use sqlparser::ast::{
 use crate::error::{Result, invalid, unsupported};
 
 /// The decimal places of a `NUMERIC` that specifies none.
-pub(crate) const NUMERIC_SCALE: i8 = 10;
+pub const NUMERIC_SCALE: i8 = 10;
 
-/// The name of the field of a cast to `NUMERIC` without a size, in the PostgreSQL dialect. It keeps
-/// the places of an exact number.
-pub const UNSIZED_NUMERIC: &str = "numeric";
+pub use alluvium_types::UNSIZED_NUMERIC;
+
 /// PostgreSQL's limit for the length of a `varchar`.
 const LENGTH_MAX: u64 = 10 * 1024 * 1024;
 pub(crate) const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
@@ -63,7 +62,7 @@ pub fn field_of(
     Ok(Arc::new(Field::new("", data_type, true)))
 }
 
-/// Returns a type that is stored as text as [`alluvium_types::Property::DeclaredType`] has it.
+/// Returns a type that Arrow lacks as [`alluvium_types::Property::DeclaredType`] has it.
 ///
 /// # Errors
 /// If its length is out of range.
@@ -75,6 +74,12 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
             ("character varying", length)
         }
         Name::TsVector | Name::TsQuery => return Ok(Some(name.to_string().to_lowercase())),
+        Name::Numeric(ExactNumberInfo::None)
+        | Name::Decimal(ExactNumberInfo::None)
+        | Name::Dec(ExactNumberInfo::None) => return Ok(Some(UNSIZED_NUMERIC.to_owned())),
+        Name::Array(ArrayElemTypeDef::SquareBracket(element, None)) => {
+            return Ok(format_named(element).map(|it| format!("{}[]", it.name())));
+        }
         _ => return Ok(None),
     };
     match length {

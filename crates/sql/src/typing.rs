@@ -1,88 +1,88 @@
-//! The type of every expression, column and parameter (ADR 0094).
+//! The type of every expression, column and parameter, and the conversions that follow (ADR 0094).
 //!
-//! An expression's type follows from those of its operands. Once a plan is complete, [`coercion`]
-//! adds the conversions that depend on them, and [`parameters`] gives each parameter the type that
-//! its place requires.
+//! [`Types::typed`] is the only set of rules. It returns an expression's type together with the
+//! expression in which each implicit cast is written out and each overload is chosen. While a
+//! statement is bound, only the type is used. Once its plan is complete, [`relations`] keeps the
+//! expressions too.
 
 mod alternatives;
 mod calls;
-mod coercion;
+mod casts;
+mod comparisons;
 mod documents;
+mod library;
 mod numbers;
 mod operators;
 mod parameters;
+mod printing;
+mod relations;
+mod rounding;
+mod shorthands;
+mod times;
+mod value;
+mod vectors;
+mod zones;
 
 use alluvium_types::{Dialect, TextFormat};
 use arrow::datatypes::DataType;
 
-pub(crate) use self::coercion::Coercion;
+pub use self::library::positional;
 pub use self::operators::operator_function;
+pub(crate) use self::operators::{function_of, is_arithmetic, is_bitwise};
+pub use self::printing::{has_other_text, with_floats_as_text};
+pub(crate) use self::relations::Coercion;
+use self::value::{Class, Value};
+pub use self::zones::{local_zone, zone_named_by};
+use crate::bind::{IN_DIALECT, Options};
 use crate::catalog::Catalog;
 use crate::columns::Columns;
+use crate::error::{Result, invalid};
 use crate::expr::{Expr, Internal, Kind, Literal, SubqueryKind, Unary};
 use crate::sql_type::SqlType;
 use crate::types::INTERVAL;
 
-/// An expression and its type.
-type Typed<'a> = (&'a Expr, &'a SqlType);
-
-/// Computes the types of expressions over some columns.
+/// Types expressions over some columns.
 #[derive(Clone, Copy)]
 pub(crate) struct Types<'a> {
-    pub(crate) catalog: &'a dyn Catalog,
-    pub(crate) columns: &'a Columns,
-    pub(crate) dialect: Dialect,
+    catalog: &'a dyn Catalog,
+    columns: &'a Columns,
+    dialect: Dialect,
+    zone: Option<&'a str>,
+    rounds_floats: bool,
+    /// Whether it is for a condition over one row. A stored one may compare a `uuid` with any text.
+    is_condition: bool,
+    /// Whether it is for the types of parameters, which are not known yet.
+    is_for_parameters: bool,
 }
 
-fn of_literal(literal: &Literal) -> SqlType {
-    SqlType::Plain(match literal {
-        Literal::Null | Literal::Text(_) => return SqlType::Unknown,
-        Literal::Boolean(_) => DataType::Boolean,
-        Literal::Int(_) => DataType::Int32,
-        Literal::Integer(_) => DataType::Int64,
-        Literal::Decimal { precision, scale, .. } => DataType::Decimal128(*precision, *scale),
-        Literal::Unsigned(_) => DataType::UInt64,
-        Literal::Double(_) => DataType::Float64,
-        Literal::Bytes(_) => DataType::Binary,
-        Literal::Interval(_) => INTERVAL,
-    })
-}
-
-/// Returns the string that an expression is, also once it has been put in a canonical form.
-fn string_of(expr: &Expr) -> Option<&str> {
-    if expr.kind == Kind::Coerced { expr.args[0].as_text() } else { expr.as_text() }
-}
-
-/// Returns the type of a value that nothing gives another: a string is text.
-fn resolved((expr, own): Typed<'_>) -> SqlType {
-    if string_of(expr).is_some() { SqlType::TEXT } else { own.clone() }
-}
-
-fn of_subscript(value: Typed<'_>, index: &Expr) -> SqlType {
-    match resolved(value) {
-        SqlType::Row(fields) => {
-            let field = fields.into_iter().find(|it| Some(it.0.as_str()) == index.as_text());
-            field.map_or(SqlType::Unknown, |it| it.1.implied())
-        }
-        SqlType::Plain(DataType::Map(entry, _)) => match entry.data_type() {
-            DataType::Struct(pair) => SqlType::of(pair[1].data_type()),
-            _ => SqlType::Unknown,
-        },
-        document if document.is_text() => SqlType::Formatted(TextFormat::Jsonb),
-        array => array.element().implied(),
+/// Copies an expression with a column in the place of each subquery.
+fn without_subqueries(expr: &Expr) -> Expr {
+    match &expr.kind {
+        Kind::Subquery(SubqueryKind::Scalar, rel) => rel.columns()[0].into(),
+        Kind::Subquery(..) => Expr::TRUE,
+        kind => kind.clone().of(Vec::from_iter(expr.args.iter().map(without_subqueries))),
     }
 }
 
-fn of_internal(function: Internal, operands: &[SqlType]) -> SqlType {
-    match function {
-        Internal::OnlyRow => {
-            let element = operands[0].element();
-            element.format().map_or(element, SqlType::Formatted)
+fn has_parameter(expr: &Expr) -> bool {
+    expr.any(&mut |it| matches!(it.kind, Kind::Parameter(_)))
+}
+
+impl<'a> Types<'a> {
+    pub(crate) fn new(
+        catalog: &'a dyn Catalog,
+        columns: &'a Columns,
+        options: &'a Options,
+    ) -> Self {
+        Self {
+            catalog,
+            columns,
+            dialect: options.dialect,
+            zone: options.zone.as_deref(),
+            rounds_floats: options.rounds_floats,
+            is_condition: false,
+            is_for_parameters: false,
         }
-        Internal::OrEmpty | Internal::Known(_) => operands[0].clone(),
-        Internal::RowKey | Internal::DocumentKey { .. } => SqlType::Plain(DataType::Binary),
-        Internal::Positions => SqlType::BIGINT.array(),
-        Internal::RowCount => SqlType::BIGINT,
     }
 }
 
@@ -93,67 +93,180 @@ impl Types<'_> {
 
     /// Returns the type of an expression. It is also `Unknown` if the expression is invalid.
     pub(crate) fn of(&self, expr: &Expr) -> SqlType {
-        self.fixed(expr).unwrap_or_else(|| self.computed(expr, &self.of_each(&expr.args)))
-    }
-
-    /// Returns the type of a column that holds a value.
-    pub(crate) fn of_value(&self, value: &Expr) -> SqlType {
-        resolved((value, &self.of(value)))
-    }
-
-    fn of_each<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> Vec<SqlType> {
-        exprs.into_iter().map(|expr| self.of(expr)).collect()
-    }
-
-    /// As [`Self::of`], where the types of the operands are known.
-    fn of_node(&self, expr: &Expr, operands: &[SqlType]) -> SqlType {
-        self.fixed(expr).unwrap_or_else(|| self.computed(expr, operands))
-    }
-
-    /// Returns a type that does not depend on those of the operands.
-    fn fixed(&self, expr: &Expr) -> Option<SqlType> {
-        Some(match &expr.kind {
+        match &expr.kind {
             Kind::Column(id) => self.columns[*id].sql_type.clone(),
-            Kind::Literal(literal) => of_literal(literal),
-            Kind::Parameter(_) => SqlType::Unknown,
-            Kind::Cast { to, .. } => {
-                SqlType::character(to.name()).unwrap_or_else(|| SqlType::of(to.data_type()))
+            _ => self.sample(expr).own,
+        }
+    }
+
+    /// Returns the type of a column that holds a value: a string is text.
+    pub(crate) fn of_value(&self, value: &Expr) -> SqlType {
+        self.sample(value).resolved()
+    }
+
+    /// Types a copy of an expression, which is good for nothing but its type.
+    fn sample(&self, expr: &Expr) -> Value {
+        self.typed(without_subqueries(expr)).unwrap_or(Value::NULL)
+    }
+
+    /// Types an expression whose subqueries are typed.
+    fn typed(&self, expr: Expr) -> Result<Value> {
+        self.typed_below(expr, false)
+    }
+
+    fn typed_below(&self, expr: Expr, is_cast: bool) -> Result<Value> {
+        let Expr { kind, mut args } = shorthands::expanded(expr);
+        match &kind {
+            Kind::Named(_) => return self.typed_below(args.swap_remove(0), is_cast),
+            Kind::Coerced => return Ok(self.typed(args.swap_remove(0))?.coerced()),
+            Kind::Call(call) if call.name == IN_DIALECT => return self.in_dialect(args),
+            Kind::Call(call) if call.name == "array_has" && shorthands::has_list(&args) => {
+                return self.listed(args);
             }
-            Kind::Format { to, is_array: false } => SqlType::Formatted(*to),
-            Kind::Format { to, is_array: true } => SqlType::Implied(*to).array(),
+            _ => {}
+        }
+        let is_parent_cast = matches!(kind, Kind::Cast { is_try: false, .. });
+        let operands = args.into_iter().map(|it| self.operand(it, is_parent_cast));
+        let mut operands = operands.collect::<Result<Vec<_>>>()?;
+        self.widen_truncated_date(&kind, &mut operands, is_cast);
+        // The value of a parameter may have a type that is valid there.
+        let is_open =
+            self.columns.has_parameters() && operands.iter().any(|it| has_parameter(&it.expr));
+        let untyped = is_open.then(|| Value::of(kind.clone(), operands.clone(), SqlType::Unknown));
+        self.node(kind, operands).or_else(|error| untyped.ok_or(error))
+    }
+
+    fn operand(&self, expr: Expr, is_cast: bool) -> Result<Value> {
+        Ok(self.without_named_zone(self.typed_below(expr, is_cast)?))
+    }
+
+    /// Types stored SQL, which has its own dialect, and none of the session's styles.
+    fn in_dialect(&self, args: Vec<Expr>) -> Result<Value> {
+        let dialect = args.get(1).and_then(Expr::as_text).and_then(Dialect::named);
+        let (Some(dialect), Ok([stored, _])) = (dialect, <[Expr; 2]>::try_from(args)) else {
+            return invalid(format!("{IN_DIALECT} takes a value and the name of a dialect"));
+        };
+        let mut value = Self { dialect, rounds_floats: false, ..*self }.typed(stored)?;
+        if !value.expr.args.is_empty() && value.class() != Class::Exact {
+            value.wrap(Internal::Stored, value.own.clone());
+        }
+        Ok(value)
+    }
+
+    /// Types a node whose operands are typed.
+    fn node(&self, kind: Kind, mut operands: Vec<Value>) -> Result<Value> {
+        let own = match &kind {
+            Kind::Column(id) => self.columns[*id].sql_type.clone(),
+            Kind::Literal(literal) => return Ok(self.literal(literal.clone())),
+            Kind::Parameter(_) => self.parameter(&kind),
             Kind::Subquery(SubqueryKind::Scalar, rel) => {
                 self.columns[rel.columns()[0]].sql_type.clone()
             }
-            Kind::Unary(Unary::Minus | Unary::Plus) => return None,
-            Kind::Binary(op) if operators::is_condition(op) => SqlType::BOOLEAN,
-            Kind::Unary(_)
-            | Kind::IsDistinct { .. }
-            | Kind::Between { .. }
-            | Kind::InList { .. }
-            | Kind::Like { .. }
-            | Kind::Quantified { .. }
-            | Kind::Subquery(..) => SqlType::BOOLEAN,
-            _ => return None,
+            Kind::Unary(op) => return self.unary(*op, operands.remove(0)),
+            Kind::Binary(op) => return self.binary(op, [operands.remove(0), operands.remove(0)]),
+            Kind::IsDistinct { .. } | Kind::InList { .. } => {
+                self.compare(&mut operands, false)?;
+                SqlType::BOOLEAN
+            }
+            Kind::Between { .. } | Kind::Like { .. } | Kind::Subquery(..) => SqlType::BOOLEAN,
+            Kind::Quantified { op, is_all } => return self.quantified(op, *is_all, operands),
+            Kind::Case { has_operand } => return self.case(*has_operand, operands),
+            Kind::Cast { to, is_try } => return self.cast(operands.remove(0), to, *is_try),
+            Kind::Format { to, is_array: false } => SqlType::Formatted(*to),
+            Kind::Format { to, is_array: true } => SqlType::Implied(*to).array(),
+            Kind::Array => return self.array(operands),
+            Kind::Subscript => return self.subscript(operands),
+            Kind::Call(_) | Kind::Aggregate(_) | Kind::Window(_) => {
+                return self.call(kind, operands);
+            }
+            Kind::Unnest => operands[0].own.element(),
+            Kind::Internal(function) => of_internal(function, &operands),
+            Kind::Named(_) | Kind::Coerced => return Ok(operands.swap_remove(0)),
+        };
+        Ok(Value::of(kind, operands, own))
+    }
+
+    fn literal(&self, literal: Literal) -> Value {
+        Value::from(match literal {
+            Literal::Double(double) => match self.columns.exact_value(double) {
+                Some(decimal) => Literal::Exact(double, decimal.into()),
+                None => literal,
+            },
+            other => other,
         })
     }
 
-    fn computed(&self, expr: &Expr, operands: &[SqlType]) -> SqlType {
-        let all = Vec::from_iter(expr.args.iter().zip(operands));
-        match &expr.kind {
-            Kind::Binary(op) => self.binary(op, [all[0], all[1]]),
-            Kind::Case { .. } => {
-                let results = all.iter().enumerate().filter(|(nth, _)| expr.is_case_result(*nth));
-                alternatives::common(results.map(|it| *it.1))
+    fn parameter(&self, kind: &Kind) -> SqlType {
+        match self.columns.are_parameters_typed {
+            true => {
+                SqlType::of(&self.columns.planned_parameter(kind.clone().of([]).as_parameter()))
             }
-            Kind::Array => alternatives::common(all).implied().array(),
-            Kind::Subscript => of_subscript(all[0], &expr.args[1]),
-            Kind::Call(call) | Kind::Aggregate(call) | Kind::Window(call) => {
-                self.call(call, &all[..call.arguments.len()])
-            }
-            Kind::Unnest => operands[0].element(),
-            Kind::Internal(function) => of_internal(*function, operands),
-            Kind::Named(_) => resolved(all[0]),
-            _ => operands[0].clone(),
+            false => SqlType::Unknown,
         }
+    }
+
+    fn unary(&self, op: Unary, mut value: Value) -> Result<Value> {
+        let own = match op {
+            Unary::Plus => {
+                let own = value.data_type();
+                return match own.is_numeric() || own.is_temporal() || own.is_null() {
+                    true => Ok(value),
+                    false => operators::missing(&["+", &value.type_name()]),
+                };
+            }
+            Unary::Minus if value.class() == Class::Exact => {
+                value.make_exact();
+                return Ok(self.unary(op, value)?.into_double());
+            }
+            Unary::Minus => {
+                if matches!(value.data_type(), DataType::Duration(_)) {
+                    value.cast_to(&INTERVAL);
+                }
+                value.sign_count();
+                value.own.clone()
+            }
+            Unary::IsNull | Unary::IsNotNull => SqlType::BOOLEAN,
+            _ => {
+                value.read_as(&DataType::Boolean);
+                SqlType::BOOLEAN
+            }
+        };
+        Ok(Value::of(Kind::Unary(op), [value], own))
+    }
+
+    fn subscript(&self, mut operands: Vec<Value>) -> Result<Value> {
+        let own = match operands[0].resolved() {
+            SqlType::Row(fields) => {
+                let field = fields.into_iter().find(|it| Some(&*it.0) == operands[1].string());
+                field.map_or(SqlType::Unknown, |it| it.1.implied())
+            }
+            SqlType::Plain(DataType::Map(entry, _)) => match entry.data_type() {
+                DataType::Struct(pair) => SqlType::of(pair[1].data_type()),
+                _ => SqlType::Unknown,
+            },
+            document if document.data_type() == DataType::Utf8 => {
+                let member = self.call_of("jsonb_extract_path", operands)?;
+                return Ok(Value { own: SqlType::Formatted(TextFormat::Jsonb), ..member });
+            }
+            array => {
+                operands[1].read_as(&DataType::Int64);
+                array.element().implied()
+            }
+        };
+        Ok(Value::of(Kind::Subscript, operands, own.settled()))
+    }
+}
+
+/// Returns the type of a function that the other passes of the binder call.
+fn of_internal(function: &Internal, operands: &[Value]) -> SqlType {
+    match function {
+        Internal::OnlyRow => {
+            let element = operands[0].own.element();
+            element.format().map_or(element, SqlType::Formatted)
+        }
+        Internal::RowKey | Internal::DocumentKey { .. } => SqlType::Plain(DataType::Binary),
+        Internal::Positions => SqlType::BIGINT.array(),
+        Internal::RowCount => SqlType::BIGINT,
+        _ => operands[0].own.clone(),
     }
 }

@@ -27,7 +27,7 @@ fn certain_operands(expr: &Expr) -> usize {
 fn may_repeat(expr: &Expr) -> bool {
     let copies =
         matches!(expr.kind, Kind::Between { .. } | Kind::InList { .. } | Kind::Quantified { .. })
-            || matches!(expr.function(), "coalesce" | "row" | "struct" | "trunc");
+            || matches!(expr.function(), "coalesce" | "row" | "struct");
     expr.args[..certain_operands(expr)]
         .iter()
         .any(|it| if copies { it.is_volatile() } else { may_repeat(it) })

@@ -372,6 +372,9 @@ fn version_of_step(step: &Step) -> u16 {
         {
             DEPENDENCY_FORMAT
         }
+        Step::Define(Definition::SetProperty(_, Property::DeclaredType(_, Some(declared)))) => {
+            crate::declared_type_format(declared)
+        }
         Step::Adopt(_)
         | Step::CopyOnWrite(_)
         | Step::Follow(_)

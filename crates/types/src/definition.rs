@@ -106,8 +106,8 @@ pub enum Property {
     Default(String, Option<String>),
     /// Whether writes must keep its key unique. Only the entry that creates a table can set it.
     EnforcedKey(bool),
-    /// The type of a text column as PostgreSQL prints it, such as `character varying(30)`. The
-    /// proposer of a row checks its length. It needs entry format 14.
+    /// The type of a column as PostgreSQL prints it, such as `character varying(30)`. The proposer of
+    /// a row checks its values. See [`crate::declared_type_format`] for the entry format that it needs.
     DeclaredType(String, Option<String>),
     /// The columns by which compactions sort its rows. It needs entry format 14.
     ClusterBy(Vec<String>),

@@ -74,3 +74,21 @@ impl Dialect {
 pub fn declared_length(declared_type: &str) -> Option<usize> {
     declared_type.strip_suffix(')')?.split_once('(')?.1.parse().ok()
 }
+
+/// The declared type of a `numeric` without a size. Its column stores a fixed number of places.
+pub const UNSIZED_NUMERIC: &str = "numeric";
+
+/// Returns the format of the elements of a declared type such as `uuid[]`.
+#[must_use]
+pub fn element_format(declared_type: &str) -> Option<crate::TextFormat> {
+    crate::TextFormat::named(declared_type.strip_suffix("[]")?)
+}
+
+/// Returns the first entry format in which a column can have a declared type.
+#[must_use]
+pub fn declared_type_format(declared_type: &str) -> u16 {
+    match declared_type == UNSIZED_NUMERIC || element_format(declared_type).is_some() {
+        true => crate::codec::DEPENDENCY_FORMAT,
+        false => crate::codec::IDENTITY_FORMAT,
+    }
+}

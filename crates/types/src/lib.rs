@@ -65,7 +65,9 @@ pub use definition::{
     Definition, DefinitionFault, NamespaceChange, Property, QueryView, TEMPORARY_SCHEMA,
     ViewSource, is_schema_name,
 };
-pub use dialect::{Dialect, declared_length};
+pub use dialect::{
+    Dialect, UNSIZED_NUMERIC, declared_length, declared_type_format, element_format,
+};
 pub use erasure::{ErasureChange, ErasureTarget};
 pub use error::Error;
 pub use follow::{

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use alluvium_query::{Change, NewRows, Pending, Statement};
 use alluvium_rows::{slice_bytes, vector};
-use alluvium_state_machine::{Previewed, View};
+use alluvium_state_machine::Previewed;
 use alluvium_types::TEMPORARY_SCHEMA;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::compute::concat_batches;
@@ -19,6 +19,7 @@ use crate::api::Caller;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::query::SqlExecutor;
+use crate::sql::rounding::RoundingCheck;
 use crate::sql::transaction::Isolation;
 use crate::tables::ddl::Tables;
 use crate::tables::defaults::{COMPUTED_BYTES_MAX, SizedDefaults, assigned, for_defaults};
@@ -31,6 +32,7 @@ pub struct Intake {
     schema: SchemaRef,
     defaults: SizedDefaults,
     mode: SqlMode,
+    rounding: RoundingCheck,
     /// What they are evaluated with.
     seen: Arc<Pending>,
 }
@@ -39,15 +41,16 @@ impl Intake {
     pub(crate) fn new(
         target: &Target,
         columns: &[String],
-        view: &dyn View,
+        executor: &SqlExecutor,
         pending: &Pending,
     ) -> Result<Self, Error> {
-        let view = Previewed::new(view, pending.catalog.as_ref());
+        let view = Previewed::new(executor.cx.view(), pending.catalog.as_ref());
         Ok(Self {
             name: target.record.name.to_string(),
             columns: columns.to_vec(),
             schema: alluvium_rows::to_arrow(&target.schema),
             defaults: SizedDefaults::of(&view, target, columns)?,
+            rounding: RoundingCheck::of(target, &view, executor.session.as_ref())?,
             seen: Arc::new(for_defaults(pending)),
             mode: pending.mode(&view)?,
         })
@@ -89,6 +92,7 @@ impl Intake {
     /// # Errors
     /// [`StatementFault::NotAValue`] if a value is invalid for its column's type.
     pub fn rows(&self, texts: &RecordBatch) -> Result<RecordBatch, Error> {
+        self.rounding.check(&self.columns, texts.columns())?;
         placed(texts, &self.columns, &self.schema, &self.mode)
     }
 
@@ -116,11 +120,12 @@ impl Intake {
         tables: &Tables,
         given: &RecordBatch,
     ) -> Result<RecordBatch, Error> {
-        let Self { columns, schema, defaults, seen, mode, .. } = self;
+        let Self { columns, schema, defaults, seen, mode, rounding, .. } = self;
         let (found, expected) = (given.num_columns(), columns.len());
         if found != expected {
             return Err(StatementFault::ColumnCount { found, expected }.into());
         }
+        rounding.check(columns, given.columns())?;
         if defaults.defaults.is_empty() || given.num_rows() == 0 {
             return placed(given, columns, schema, mode);
         }
@@ -147,7 +152,7 @@ impl SqlExecutor {
                 return transaction.intake(insert).await;
             }
             let target = self.proposer.current_target(&new.name, None, at)?;
-            Intake::new(&target, &new.columns, self.cx.view(), &pending)
+            Intake::new(&target, &new.columns, self, &pending)
         })
     }
 

@@ -27,7 +27,7 @@ impl SqlExecutor {
         let mut appender = self.tables.appender(caller.clone(), &new.name, new.replaces);
         let target = appender.target().await?;
         let (dataset, mut count) = (target.record.dataset, 0);
-        let intake = Intake::new(target, &new.columns, self.cx.view(), &pending)?;
+        let intake = Intake::new(target, &new.columns, self, &pending)?;
         if intake.may_vary() {
             appender.vary();
         }

@@ -1,5 +1,5 @@
-//! Declared types: the lengths of `varchar(n)` and `char(n)`, and the syntax of `tsvector` and
-//! `tsquery`. Only a rewrite narrows one, so the proposer's check needs no condition in the log.
+//! Declared types: the lengths of `varchar(n)` and `char(n)`, and the syntax of `tsvector`,
+//! `tsquery` and the elements of `uuid[]` and of JSON arrays. Only a rewrite narrows one, so the proposer's check needs no condition in the log.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -8,10 +8,12 @@ use std::sync::Arc;
 
 use alluvium_query::BoundColumns;
 use alluvium_query::Error as QueryError;
+use alluvium_rows::formatted;
 use alluvium_state_machine::{View, catalog};
 use alluvium_text_search::{Query, TSQUERY, TSVECTOR, Vector};
-use alluvium_types::{Object, declared_length};
-use arrow::array::{AsArray as _, RecordBatch, StringArray};
+use alluvium_types::{Object, TextFormat, declared_length, element_format};
+use arrow::array::{ArrayRef, AsArray as _, ListArray, RecordBatch, StringArray};
+use arrow::buffer::OffsetBuffer;
 
 use crate::error::Error;
 use crate::log::targets::Target;
@@ -37,6 +39,13 @@ pub(super) fn fit(
 ) -> Result<RecordBatch, Error> {
     for (column, declared) in types {
         let Some((nth, _)) = rows.schema_ref().column_with_name(column) else { continue };
+        if let Some(format) = element_format(declared)
+            && let Some(lists) = rows.column(nth).as_list_opt::<i32>()
+        {
+            let fitted = canonical_elements(column, lists, format)?;
+            rows = with_column(&rows, nth, fitted)?;
+            continue;
+        }
         let Some(texts) = rows.column(nth).as_string_opt::<i32>() else { continue };
         let fitted = match (declared.as_str(), declared_length(declared)) {
             (TSVECTOR, _) => canonical::<Vector>(column, texts)?,
@@ -50,11 +59,32 @@ pub(super) fn fit(
             }
             _ => continue,
         };
-        let mut columns = rows.columns().to_vec();
-        columns[nth] = Arc::new(fitted);
-        rows = RecordBatch::try_new(rows.schema(), columns).map_err(alluvium_rows::Error::from)?;
+        rows = with_column(&rows, nth, Arc::new(fitted))?;
     }
     Ok(rows)
+}
+
+fn with_column(rows: &RecordBatch, nth: usize, values: ArrayRef) -> Result<RecordBatch, Error> {
+    let mut columns = rows.columns().to_vec();
+    columns[nth] = values;
+    Ok(RecordBatch::try_new(rows.schema(), columns).map_err(alluvium_rows::Error::from)?)
+}
+
+fn canonical_elements(
+    column: &str,
+    lists: &ListArray,
+    format: TextFormat,
+) -> Result<ArrayRef, QueryError> {
+    let (field, offsets, elements, nulls) = lists.clone().into_parts();
+    // A slice shares the elements of the other rows.
+    let [first, end] =
+        [offsets.first(), offsets.last()].map(|it| it.map_or(0, |it| it.unsigned_abs() as usize));
+    let elements = elements.slice(first, end - first);
+    let Some(texts) = elements.as_string_opt::<i32>() else { return Ok(Arc::new(lists.clone())) };
+    let texts = formatted::canonical(texts, format)
+        .map_err(|(_, why)| QueryError::refused("22P02", format!("column {column:?}: {why}")))?;
+    let offsets = OffsetBuffer::from_lengths(offsets.lengths());
+    Ok(Arc::new(ListArray::new(field, offsets, Arc::new(texts), nulls)))
 }
 
 fn canonical<T>(column: &str, texts: &StringArray) -> Result<StringArray, QueryError>

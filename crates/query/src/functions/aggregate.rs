@@ -31,7 +31,7 @@ pub(crate) struct Aggregate {
     pub(crate) kind: Kind,
     /// DataFusion's aggregate. Where it takes the arguments, it gives the result its type.
     pub(crate) built_in: Option<Arc<AggregateUDF>>,
-    /// The overload and the type of its result, which typing decides.
+    /// The overload and the type of its result, which the binder decides.
     resolved: Option<(Function, DataType)>,
     signature: Signature,
 }

@@ -1,6 +1,4 @@
-//! The casts to `uuid`, `json` and `jsonb`, and the marks of JSON values in a plan.
-//!
-//! All their values are text. The names of these calls tell the library which overload to take.
+//! The casts to `uuid`, `json` and `jsonb`. All their values are text.
 
 use std::sync::Arc;
 
@@ -8,13 +6,11 @@ use datafusion::arrow::array::{AsArray as _, ListArray};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
-use datafusion::logical_expr::Expr;
 
 use alluvium_rows::formatted::{canonical, canonical_text};
 use alluvium_types::TextFormat;
 
 use super::Plain;
-use super::scalar::Resolved;
 
 const FORMATS: [TextFormat; 3] = [TextFormat::Uuid, TextFormat::Json, TextFormat::Jsonb];
 
@@ -33,31 +29,6 @@ fn array_cast_name(format: TextFormat) -> &'static str {
         TextFormat::Uuid => "as_uuid_array",
         TextFormat::Json => "as_json_array",
         TextFormat::Jsonb => "as_jsonb_array",
-    }
-}
-
-fn mark_name(format: TextFormat) -> &'static str {
-    match format {
-        TextFormat::Uuid => "known_uuid",
-        TextFormat::Json => "known_json",
-        TextFormat::Jsonb => "known_jsonb",
-    }
-}
-
-/// Returns a function that changes nothing, and declares the format of its argument's text.
-pub(crate) fn mark(data_type: DataType, format: TextFormat) -> Plain {
-    Plain::new((mark_name(format), 1..=1), data_type.clone(), move |arguments, _| {
-        Ok(alluvium_rows::cast::cast(&arguments[0], &data_type)?)
-    })
-}
-
-/// Returns the format of the text that a cast, a mark or a resolved call gives, also in an array.
-pub(crate) fn declared_format(expr: &Expr) -> Option<TextFormat> {
-    let Expr::ScalarFunction(call) = expr else { return None };
-    let names = |format| [cast_name(format), array_cast_name(format), mark_name(format)];
-    match call.func.inner().downcast_ref::<Resolved>() {
-        Some(resolved) => resolved.function.result().format(),
-        None => FORMATS.into_iter().find(|format| names(*format).contains(&call.name())),
     }
 }
 

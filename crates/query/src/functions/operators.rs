@@ -1,11 +1,10 @@
-//! The operators that are calls of the library.
+//! The operators that are calls of the library, for the names of their results.
 
-use datafusion::arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::error::Result as PlanResult;
 use datafusion::functions_nested::array_has::array_has_all_udf;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
+use datafusion::logical_expr::{Expr, ExprSchemable as _};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 
 use alluvium_functions::Type;
@@ -35,9 +34,6 @@ impl ExprPlanner for Operators {
                 Unresolved::udf(name, Some(array_has_all_udf())).call(vec![left, right])
             }
             "overlaps" => call(name, [left, right].iter().filter_map(period).flatten().collect()),
-            "interval_mul" | "interval_div" if type_of(&right) == Type::Text => {
-                call(name, vec![left, cast(right, DataType::Float64)])
-            }
             _ => call(name, vec![left, right]),
         }))
     }

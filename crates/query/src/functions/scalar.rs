@@ -1,7 +1,7 @@
 //! The library's scalar functions in a plan.
 //!
-//! Lowering knows neither JSON types nor exact literals, so it plans an [`Unresolved`] call.
-//! Typing replaces that by a [`Resolved`] one, or by DataFusion's function of the same name.
+//! A session has an [`Unresolved`] function for each name, which gives a result column its name. A
+//! plan has the [`Resolved`] overload that the binder chose, or DataFusion's function of that name.
 
 use std::sync::Arc;
 
@@ -101,7 +101,7 @@ impl ScalarUDFImpl for Unresolved {
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Resolved {
     name: String,
-    pub(super) function: Function,
+    function: Function,
     to: DataType,
     signature: Signature,
 }

@@ -1,6 +1,7 @@
 //! Calls of scalar, aggregate and window functions.
 
-use crate::mode::SqlMode;
+use std::sync::Arc;
+
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::plan_err;
 use datafusion::error::Result as PlanResult;
@@ -10,13 +11,17 @@ use datafusion::logical_expr::expr::{
     AggregateFunction, NullTreatment, Sort, WindowFunction, WindowFunctionParams,
 };
 use datafusion::logical_expr::{
-    Expr, ExprSchemable as _, ScalarUDF, Signature, WindowFrame, WindowFunctionDefinition, lit,
+    AggregateUDF, Expr, ExprSchemable as _, Signature, WindowFrame, WindowFunctionDefinition, lit,
 };
 
-use alluvium_sql::Call;
+use alluvium_functions::{Function, Kind};
+use alluvium_rows::cast::{DateOrder, holds_dates};
+use alluvium_sql::{Call, Evaluator};
 
 use super::expressions::{Exprs, sort_key, variable};
-use super::series::{self, Elements};
+use crate::functions::aggregate::Aggregate;
+use crate::functions::scalar::{Resolved, Unresolved};
+use crate::semantics::{adapt_frame, date_order};
 
 /// The operands of a call.
 struct Operands {
@@ -27,32 +32,14 @@ struct Operands {
 }
 
 /// Moves named arguments to their positions, with defaults between them.
-fn positional(call: &Call, mut args: Vec<Expr>, signature: &Signature) -> PlanResult<Vec<Expr>> {
-    let Some(first) = call.arguments.iter().position(Option::is_some) else { return Ok(args) };
+fn positional(call: &Call, args: Vec<Expr>, signature: &Signature) -> PlanResult<Vec<Expr>> {
+    if call.arguments.iter().all(Option::is_none) {
+        return Ok(args);
+    }
     let parameters = alluvium_functions::parameters(&call.name).unwrap_or_else(|| {
         signature.parameter_names.iter().flatten().map(|name| (name.as_str(), None)).collect()
     });
-    let mut named = Vec::new();
-    for (name, value) in call.arguments[first..].iter().zip(args.split_off(first)) {
-        let Some(name) = name else {
-            return plan_err!("a positional argument cannot follow a named one");
-        };
-        match parameters.iter().position(|it| it.0.eq_ignore_ascii_case(name)) {
-            Some(nth) if first <= nth && named.iter().all(|(other, _)| *other != nth) => {
-                named.push((nth, value))
-            }
-            _ => return plan_err!("{}: unexpected argument {name}", call.name),
-        }
-    }
-    for (nth, (_, default)) in parameters.iter().enumerate().skip(first) {
-        args.push(match (named.iter().position(|it| it.0 == nth), default) {
-            (Some(given), _) => named.remove(given).1,
-            (None, Some(text)) => lit(*text),
-            (None, None) if named.is_empty() => break,
-            (None, None) => return plan_err!("{}: argument {} is missing", call.name, nth + 1),
-        });
-    }
-    Ok(args)
+    alluvium_sql::positional(call, args, &parameters, |it| lit(it)).map_err(super::from_binder)
 }
 
 fn null_treatment(call: &Call) -> Option<NullTreatment> {
@@ -83,81 +70,87 @@ impl Exprs<'_> {
         (self.is_naming() && call.name != function).then(|| format!("{}({})", call.name, texts()))
     }
 
-    /// Calls a function whose arguments all have one type.
-    pub(super) fn with_common_type(&self, function: &ScalarUDF, mut args: Vec<Expr>) -> Expr {
-        self.among(args.iter_mut().collect(), &|types| {
-            let values = types.iter().map(|it| variable(String::new(), it.clone()));
-            function.call(values.collect()).get_type(self.schema).is_ok()
-        });
-        function.call(args)
-    }
-
     pub(super) fn scalar(&self, call: &Call, mut args: Vec<Expr>) -> PlanResult<Expr> {
-        let is_list = |arg: &Expr| arg.get_type(self.schema).is_ok_and(|it| it.is_list());
-        match call.name.as_str() {
-            "map" if args.is_empty() || (args.len() == 2 && args.iter().all(is_list)) => {}
-            "coalesce" | "greatest" | "least" | "nullif"
-                if call.arguments.iter().all(Option::is_none) =>
-            {
-                return Ok(self.with_common_type(&*self.state.udf(&call.name)?, args));
-            }
-            "abs" | "cbrt" | "exp" | "ln" | "log" | "log10" | "pow" | "power" | "sqrt" => {
-                args = args
-                    .into_iter()
-                    .map(|it| super::literals::literal_as(it, DataType::Float64))
-                    .collect();
-            }
-            "btrim" | "ltrim" | "rtrim"
-                if !self.is_naming()
-                    && args.len() == 2
-                    && args[0].get_type(self.schema)?.is_binary() =>
-            {
-                return Ok(self.state.udf(&format!("bytea_{}", call.name))?.call(args));
-            }
+        let is = |arg: &Expr, test: fn(&DataType) -> bool| {
+            arg.get_type(self.schema).is_ok_and(|it| test(&it))
+        };
+        match (call.name.as_str(), &call.evaluator) {
+            (_, Evaluator::Library(function, to)) => return self.resolved(function, to, args),
+            ("map", _) if args.is_empty() => {}
+            ("map", _) if args.len() == 2 && args.iter().all(|it| is(it, DataType::is_list)) => {}
             // Keys and values alternate.
-            "map" | "make_map" => {
+            ("map" | "make_map", _) => {
                 let lists = [0, 1]
                     .map(|first| make_array(args.iter().skip(first).step_by(2).cloned().collect()));
                 return Ok(self.state.udf("map")?.call(lists.into()));
             }
-            "generate_series"
-                if !call.is_array
-                    && series::unify(&mut args, self.schema, &SqlMode::of(self.state))?
-                        == Elements::Fractions =>
+            ("coalesce" | "greatest" | "least" | "nullif" | "nvl", _) => {
+                self.alternatives(&mut args)
+            }
+            ("generate_series", _)
+                if self.is_naming()
+                    && !call.is_array
+                    && args.iter().any(|arg| is(arg, |it| it.is_floating() || it.is_decimal())) =>
             {
                 return Ok(crate::functions::call("numeric_series", args));
             }
             _ => {}
         }
-        let function = self.state.udf(&call.name)?;
+        let mut function = self.state.udf(&call.name)?;
         let args = positional(call, args, function.signature())?;
+        if call.evaluator == Evaluator::Catalog
+            && let Some(own) = Unresolved::of(&function).and_then(|it| it.built_in.clone())
+        {
+            function = own;
+        }
         Ok(self
             .alias(call, function.name(), &args)
             .into_iter()
             .fold(function.call(args), Expr::alias))
     }
 
-    /// Returns the library's aggregate for a type that DataFusion's does not take.
-    fn aggregate_name<'c>(&self, call: &'c Call, args: &[Expr]) -> &'c str {
-        let first =
-            args.first().filter(|_| !self.is_naming()).and_then(|it| it.get_type(self.schema).ok());
-        match (call.name.as_str(), first) {
-            ("sum", Some(DataType::Interval(_))) => "interval_sum",
-            ("avg", Some(DataType::Interval(_))) => "interval_avg",
-            ("string_agg", Some(DataType::Binary)) if SqlMode::of(self.state).is_postgresql() => {
-                "bytea_agg"
+    fn resolved(
+        &self,
+        function: &Function,
+        to: &DataType,
+        mut args: Vec<Expr>,
+    ) -> PlanResult<Expr> {
+        // A kernel casts its own arguments, so the plan has no cast that shows which are dates.
+        let order = self.mode.style.date_order;
+        for (arg, to) in args.iter_mut().zip(function.parameters()) {
+            if order != DateOrder::Mdy && holds_dates(&to.data_type()) {
+                date_order::read_as_date(arg, self.schema, order)?;
             }
-            (name, _) => name,
         }
+        Ok(Resolved::udf(function.clone(), to.clone()).call(args))
+    }
+
+    fn aggregate_function(&self, call: &Call) -> PlanResult<Arc<AggregateUDF>> {
+        let function = self.state.udaf(&call.name)?;
+        Ok(match (Aggregate::unresolved(&function), &call.evaluator) {
+            (Some(shared), Evaluator::Library(overload, to)) => {
+                Arc::new(shared.resolved(overload.clone(), to.clone()))
+            }
+            (Some(Aggregate { built_in: Some(own), .. }), Evaluator::Catalog) => Arc::clone(own),
+            _ => function,
+        })
     }
 
     pub(super) fn aggregate(&self, call: &Call, operands: Vec<Expr>) -> PlanResult<Expr> {
-        let function = self.state.udaf(self.aggregate_name(call, &operands))?;
+        let function = self.aggregate_function(call)?;
         if call.ignores_nulls.is_some() && !function.supports_null_handling_clause() {
             return plan_err!("{} takes neither IGNORE NULLS nor RESPECT NULLS", call.name);
         }
-        let Operands { args, filter, order_by, .. } =
+        let Operands { args, filter, mut order_by, .. } =
             self.operands(call, operands, function.signature())?;
+        // PostgreSQL sorts to find duplicates, and queries rely on that order.
+        if let Evaluator::Library(overload, _) = &call.evaluator
+            && alluvium_functions::kind_of(overload.name()) == Some(Kind::Aggregate)
+            && call.is_distinct
+            && order_by.is_empty()
+        {
+            order_by.extend(args.iter().map(|it| it.clone().sort(true, false)));
+        }
         let alias = self.alias(call, function.name(), &args);
         let lowered = AggregateFunction::new_udf(
             function,
@@ -176,10 +169,13 @@ impl Exprs<'_> {
                 return plan_err!("{} takes neither FILTER nor DISTINCT", call.name);
             }
             Ok(function) => function.into(),
-            Err(_) => self.state.udaf(self.aggregate_name(call, &operands))?.into(),
+            Err(_) => self.aggregate_function(call)?.into(),
         };
-        let Operands { args, filter, mut partition_by, mut order_by } =
+        let Operands { mut args, filter, mut partition_by, mut order_by } =
             self.operands(call, operands, &fun.signature())?;
+        if matches!(fun.name(), "lag" | "lead") {
+            self.alternatives(args.iter_mut().step_by(2));
+        }
         partition_by.extend(call.exclusion.map(crate::semantics::exclusion_marker));
         let window_frame = match call.frame.clone() {
             Some(written) => WindowFrame::try_from(written)?,
@@ -196,6 +192,10 @@ impl Exprs<'_> {
             null_treatment,
             distinct: call.is_distinct,
         };
-        Ok(alias.into_iter().fold(WindowFunction { fun, params }.into(), Expr::alias))
+        let mut window = WindowFunction { fun, params };
+        if !self.is_naming() {
+            adapt_frame(&mut window, self.schema);
+        }
+        Ok(alias.into_iter().fold(window.into(), Expr::alias))
     }
 }

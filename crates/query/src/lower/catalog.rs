@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::catalog::{MemTable, TableFunctionArgs, TableProvider};
-use datafusion::common::{DFSchema, TableReference, internal_err, plan_err};
+use datafusion::common::{DFSchema, ScalarValue, TableReference, internal_err, plan_err};
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::datasource::source_as_provider;
 use datafusion::error::{DataFusionError, Result as PlanResult};
@@ -18,23 +18,24 @@ use datafusion_pg_catalog::pg_catalog::oid_type_planner::PgOidTypePlanner;
 use futures::FutureExt as _;
 
 use alluvium_sql::{
-    Argument, Call, Catalog, Columns, Error, Expr, FunctionKind, Kind, Rel, Signature, Table,
+    Argument, Call, Callee, Catalog, Columns, Error, Expr, FunctionKind, Kind, Rel, Signature,
+    Table,
 };
 
 use super::Lowered;
 use super::expressions::{Exprs, Purpose};
 use super::relations::Relations;
 use super::result::ResultColumn;
-use super::series;
 use crate::error::nearest;
 use crate::scan::DatasetTable;
-use crate::semantics::{Typing, guarded_filter, typed_expr};
+use crate::semantics::{date_order, guarded_filter};
 use alluvium_sql::syntax::MAIN;
 
 type Provider = Arc<dyn TableProvider>;
 
 pub(crate) struct SessionCatalog<'a> {
     pub(super) state: &'a SessionState,
+    pub(super) mode: SqlMode,
     /// By [`Table::id`].
     pub(super) scans: Vec<Scan>,
     no_columns: DFSchema,
@@ -100,9 +101,21 @@ pub(super) fn provider(name: &[String], state: &SessionState) -> PlanResult<Prov
     }
 }
 
+/// Returns whether DataFusion's table function would step beyond the range of `bigint`. A series
+/// that is too long to be read to its end does not count: it may be below a `LIMIT`.
+fn overflows(series: &[datafusion::logical_expr::Expr]) -> bool {
+    let number = |nth: usize| {
+        if let ScalarValue::Int64(number) = series.get(nth)?.as_literal()? { *number } else { None }
+    };
+    let (Some(start), Some(end), step) = (number(0), number(1), number(2).unwrap_or(1)) else {
+        return false;
+    };
+    end.checked_add(step).is_none() && end.abs_diff(start) / step.unsigned_abs() < 1 << 40
+}
+
 impl<'a> SessionCatalog<'a> {
     pub(crate) fn new(state: &'a SessionState) -> Self {
-        Self { state, scans: Vec::new(), no_columns: DFSchema::empty() }
+        Self { state, mode: SqlMode::of(state), scans: Vec::new(), no_columns: DFSchema::empty() }
     }
 
     /// Returns a catalog with the tables of another, by the same numbers. Only those in `read` are
@@ -147,18 +160,20 @@ impl<'a> SessionCatalog<'a> {
     ) -> PlanResult<Lowered> {
         let lowered =
             |are_typed| Relations::new(root, (columns, are_typed), self).result(root, is_view);
-        let has_parameter = |rel: &Rel| {
-            rel.op.exprs().into_iter().any(|it| it.any(&mut |it| it.as_parameter().is_some()))
-        };
         // A parameter without a type is text. An expression that takes none reports that once it has
         // the value.
-        let plan = lowered(true).or_else(|error| match root.any(&mut |it| has_parameter(it)) {
+        let plan = lowered(true).or_else(|error| match columns.has_parameters() {
             true => lowered(false),
             false => Err(error),
         })?;
+        let plan = date_order::apply_to_plan(plan, self.mode.style.date_order)?;
         let result = root.columns().into_iter().map(|id| &columns[id]).map(|column| ResultColumn {
             sql_type: column.sql_type.clone(),
-            declared_type: column.catalog_type.and_then(|it| it.declared_name()),
+            declared_type: column
+                .catalog_type
+                .and_then(|it| it.declared_name())
+                .map(str::to_owned)
+                .or_else(|| column.sql_type.declared_name().filter(|_| self.mode.is_postgresql())),
             has_size: column.has_size,
         });
         Ok(Lowered { result: result.collect(), ..plan.into() })
@@ -173,7 +188,7 @@ impl<'a> SessionCatalog<'a> {
     }
 
     fn exprs<'e>(&'e self, columns: &'e Columns, purpose: Purpose<'e>) -> Exprs<'e> {
-        Exprs { state: self.state, schema: &self.no_columns, columns, purpose }
+        Exprs { state: self.state, mode: &self.mode, schema: &self.no_columns, columns, purpose }
     }
 
     pub(crate) fn add(&mut self, written: Vec<String>, provider: Provider) -> PlanResult<Table> {
@@ -200,27 +215,17 @@ impl<'a> SessionCatalog<'a> {
 
     fn call(&mut self, name: &str, args: &[Expr]) -> PlanResult<Option<Table>> {
         let Some(function) = self.state.table_functions().get(name) else { return Ok(None) };
-        let mut values = self.exprs(&Columns::default(), Purpose::Row).lower_all(args)?;
-        let mode = SqlMode::of(self.state);
-        let is_series = matches!(name, "generate_series" | "range");
-        if is_series
-            && series::unify(&mut values, &self.no_columns, &mode)? == series::Elements::Fractions
-        {
-            return Ok(None);
+        let (no_columns, mut values) = (Columns::default(), Vec::new());
+        for arg in args {
+            let value = self.exprs(&no_columns, Purpose::Row).lower_alone(arg)?;
+            values.push(match arg.any(&mut |part| matches!(part.kind, Kind::Parameter(_))) {
+                true => value,
+                false => guarded_filter(value, DFSchema::empty(), self.state, &self.mode)?,
+            });
         }
-        for (value, written) in values.iter_mut().zip(args) {
-            if !written.any(&mut |part| matches!(part.kind, Kind::Parameter(_))) {
-                let typed = typed_expr(
-                    std::mem::take(value),
-                    DFSchema::empty(),
-                    &Typing::without_literals(mode.clone()),
-                )?;
-                *value = guarded_filter(typed, DFSchema::empty(), self.state, &mode)?;
-            }
-        }
-        if is_series
+        if matches!(name, "generate_series" | "range")
             && (values.iter().any(|value| value.as_literal().is_none_or(|it| it.is_null()))
-                || series::overflows(&values))
+                || overflows(&values))
         {
             return Ok(None);
         }
@@ -236,6 +241,10 @@ impl<'a> SessionCatalog<'a> {
 impl Catalog for SessionCatalog<'_> {
     fn table(&mut self, name: &[String]) -> Result<Table, Error> {
         self.open(name).map_err(to_binder)
+    }
+
+    fn has_table_function(&self, name: &str) -> bool {
+        self.state.table_functions().contains_key(name)
     }
 
     fn table_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Table>, Error> {
@@ -276,8 +285,8 @@ impl Catalog for SessionCatalog<'_> {
         extension_type(name)
     }
 
-    fn has_own(&self, function: &str) -> bool {
-        super::signatures::has_own(function, self.state)
+    fn callee(&self, function: &str) -> Callee {
+        super::signatures::callee(function, self.state)
     }
 
     fn signature(&self, call: &Call, arguments: Vec<Argument<'_>>) -> Option<Signature> {

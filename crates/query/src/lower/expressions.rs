@@ -3,11 +3,11 @@
 //! The binder also asks for the name of an expression before there is a plan. Columns and subqueries
 //! are then variables, which carry their type and name with them.
 
-use crate::mode::SqlMode;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
-use datafusion::common::{DFSchema, ScalarValue, plan_err};
+use datafusion::arrow::datatypes::{DataType, Field};
+use datafusion::common::tree_node::TreeNodeRewriter as _;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::functions::core::get_field;
@@ -16,18 +16,21 @@ use datafusion::functions_nested::make_array::make_array_udf;
 use datafusion::logical_expr::expr::{
     Between, Case, Cast, Like, Placeholder, Sort, TryCast, Unnest,
 };
-use datafusion::logical_expr::type_coercion::other::get_coerce_type_for_case_expression;
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, Subquery, cast, ident, lit};
+use datafusion::logical_expr::{
+    Expr, ExprSchemable as _, Operator, Subquery, binary_expr, ident, lit,
+};
+use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
+use alluvium_rows::cast::DateOrder;
 use alluvium_sql::{
-    ColumnId, Columns, Expr as Bound, Kind, Literal, Order, Rel, SqlType, SubqueryKind, Unary,
+    ColumnId, Columns, Expr as Bound, Internal, Kind, Literal, Order, Rel, SubqueryKind, Unary,
 };
 
-use super::literals::literal_as;
 use super::relations::Relations;
 use crate::error::{Error, PredicateFault};
 use crate::functions::{self, json};
-use crate::semantics::internal_call;
+use crate::mode::{SqlMode, TextStyle};
+use crate::semantics::{date_order, internal_call, nullable, remove_ids, without_ids};
 
 #[derive(Clone, Copy)]
 pub(super) enum Purpose<'a> {
@@ -42,8 +45,10 @@ pub(super) enum Purpose<'a> {
     },
 }
 
+#[derive(Clone, Copy)]
 pub(super) struct Exprs<'a> {
     pub(super) state: &'a SessionState,
+    pub(super) mode: &'a SqlMode,
     pub(super) schema: &'a DFSchema,
     pub(super) columns: &'a Columns,
     pub(super) purpose: Purpose<'a>,
@@ -67,11 +72,28 @@ pub(super) fn literal(value: &Literal) -> Expr {
         }
         Literal::Integer(it) => lit(*it),
         Literal::Unsigned(it) => lit(*it),
-        Literal::Double(it) => lit(*it),
+        Literal::Double(it) | Literal::Exact(it, _) => lit(*it),
         Literal::Text(it) => lit(it),
         Literal::Bytes(it) => lit(it.as_slice()),
         Literal::Interval(it) => lit(ScalarValue::IntervalMonthDayNano(Some(*it))),
     }
+}
+
+fn unary(op: Unary, value: Expr) -> Expr {
+    let of = match op {
+        Unary::Plus => return value,
+        Unary::Minus => Expr::Negative,
+        Unary::IsNull => Expr::IsNull,
+        Unary::IsNotNull => Expr::IsNotNull,
+        Unary::Not => Expr::Not,
+        Unary::IsTrue => Expr::IsTrue,
+        Unary::IsNotTrue => Expr::IsNotTrue,
+        Unary::IsFalse => Expr::IsFalse,
+        Unary::IsNotFalse => Expr::IsNotFalse,
+        Unary::IsUnknown => Expr::IsUnknown,
+        Unary::IsNotUnknown => Expr::IsNotUnknown,
+    };
+    of(value.into())
 }
 
 impl Exprs<'_> {
@@ -84,21 +106,41 @@ impl Exprs<'_> {
     }
 
     pub(super) fn conjunction(&self, conditions: &[Bound]) -> PlanResult<Option<Expr>> {
-        let each = self.lower_all(conditions)?.into_iter();
-        Ok(each.map(|it| literal_as(it, DataType::Boolean)).reduce(Expr::and))
+        Ok(self.lower_all(conditions)?.into_iter().reduce(Expr::and))
+    }
+
+    /// Lowers an expression that is part of no plan.
+    pub(super) fn lower_alone(&self, expr: &Bound) -> PlanResult<Expr> {
+        let (mut lowered, order) = (self.lower(expr)?, self.mode.style.date_order);
+        if order != DateOrder::Mdy {
+            date_order::apply(&mut lowered, self.schema, order)?;
+        }
+        Ok(lowered)
     }
 
     pub(super) fn lower(&self, expr: &Bound) -> PlanResult<Expr> {
-        let mut args = self.lower_all(&expr.args)?;
-        // As NULL, a parameter has no part in the type of its alternatives.
-        if matches!(expr.kind, Kind::Case { .. }) || expr.function() == "coalesce" {
-            for arg in &mut args {
-                if let Expr::Placeholder(it) = arg {
-                    it.field.take_if(|it| it.data_type().is_numeric());
-                }
+        let args = match expr.kind {
+            Kind::Internal(Internal::Stored) => {
+                let mode = &SqlMode { style: TextStyle::default(), ..self.mode.clone() };
+                Exprs { mode, ..*self }.lower_all(&expr.args)?
             }
-        }
+            _ => self.lower_all(&expr.args)?,
+        };
         self.node(expr, args)
+    }
+
+    /// Lowers the conversions of a column, which is given.
+    pub(super) fn lower_around(&self, expr: &Bound, column: &Expr) -> PlanResult<Expr> {
+        if expr.as_column().is_some() {
+            return Ok(column.clone());
+        }
+        let args = expr.args.iter().map(|it| self.lower_around(it, column));
+        self.node(expr, args.collect::<PlanResult<_>>()?)
+    }
+
+    /// Prepares the alternatives for one value.
+    pub(super) fn alternatives<'e>(&self, values: impl IntoIterator<Item = &'e mut Expr>) {
+        values.into_iter().filter(|_| !self.is_naming()).for_each(|it| remove_ids(it, self.schema));
     }
 
     /// Returns the type in which a parameter without a value is planned, if it has one.
@@ -108,12 +150,7 @@ impl Exprs<'_> {
             Purpose::Name { are_typed, .. } => are_typed,
             Purpose::Row => false,
         };
-        let inferred = number.and_then(|it| self.columns.parameter(it));
-        are_typed.then(|| match inferred.map_or(DataType::Utf8, SqlType::data_type) {
-            // Its value will bring its own precision and scale.
-            decimal if decimal.is_decimal() => DataType::Decimal128(10, 0),
-            other => other,
-        })
+        are_typed.then(|| self.columns.planned_parameter(number))
     }
 
     fn node(&self, expr: &Bound, mut args: Vec<Expr>) -> PlanResult<Expr> {
@@ -127,26 +164,21 @@ impl Exprs<'_> {
                     .map(|it| Field::new("", it, true).into());
                 Expr::Placeholder(Placeholder::new_with_field(name.clone(), field))
             }
-            Kind::Unary(op) => self.unary(*op, next())?,
+            Kind::Unary(op) => unary(*op, next()),
             Kind::Binary(op) => self.binary(next(), op, next())?,
             Kind::IsDistinct { is_negated: false } => {
-                self.operator(next(), Operator::IsDistinctFrom, next())
+                binary_expr(next(), Operator::IsDistinctFrom, next())
             }
             Kind::IsDistinct { is_negated: true } => {
-                self.operator(next(), Operator::IsNotDistinctFrom, next())
+                binary_expr(next(), Operator::IsNotDistinctFrom, next())
             }
-            Kind::Between { is_negated } => {
-                let value = next();
-                let [low, high] =
-                    [next(), next()].map(|it| self.beside(it, Operator::Lt, &value).into());
-                Expr::Between(Between::new(value.into(), *is_negated, low, high))
-            }
-            Kind::InList { is_negated } => {
-                let value = next();
-                let list =
-                    args.into_iter().map(|it| self.beside(it, Operator::Eq, &value)).collect();
-                value.in_list(list, *is_negated)
-            }
+            Kind::Between { is_negated } => Expr::Between(Between::new(
+                next().into(),
+                *is_negated,
+                next().into(),
+                next().into(),
+            )),
+            Kind::InList { is_negated } => next().in_list(args, *is_negated),
             Kind::Like { is_negated, ignores_case, escape } => Expr::Like(Like::new(
                 *is_negated,
                 next().into(),
@@ -154,32 +186,35 @@ impl Exprs<'_> {
                 *escape,
                 *ignores_case,
             )),
-            Kind::Case { has_operand } => self.case(has_operand.then(next), args),
-            Kind::Cast { to, is_try: false } => self.cast(next(), to)?,
+            Kind::Case { has_operand } => self.case(has_operand.then(next), args)?,
+            Kind::Cast { to, is_try: false } => {
+                Expr::Cast(Cast::new_from_field(next().into(), Arc::clone(to)))
+            }
             Kind::Cast { to, is_try: true } => {
                 Expr::TryCast(TryCast::new_from_field(next().into(), Arc::clone(to)))
             }
             Kind::Format { to, is_array: false } => json::cast(*to).call(args),
             Kind::Format { to, is_array: true } => json::array_cast(*to).call(args),
-            Kind::Array => self.with_common_type(&make_array_udf(), args),
+            Kind::Array => {
+                self.alternatives(&mut args);
+                make_array_udf().call(args)
+            }
             Kind::Subscript => self.subscript(next(), next())?,
             Kind::Named(name) if self.is_naming() => next().alias(name),
             Kind::Coerced if self.is_naming() => args.remove(1),
             Kind::Named(_) | Kind::Coerced => next(),
-            Kind::Quantified { op, is_all } if self.is_naming() => variable(
+            // Typing leaves it only beside a parameter, in a plan that is never run.
+            Kind::Quantified { op, is_all } => variable(
                 super::operators::quantified_name(&next(), (op, *is_all), &next())?,
                 DataType::Boolean,
             ),
-            Kind::Quantified { op, is_all } => {
-                super::operators::quantified(next(), (op, *is_all), next())?
-            }
             Kind::Call(call) => self.scalar(call, args)?,
             Kind::Aggregate(call) => self.aggregate(call, args)?,
             Kind::Window(call) => self.window(call, args)?,
             Kind::Subquery(kind, rel) => self.subquery(kind, rel, &args)?,
             Kind::Unnest if self.is_naming() && expr.args[0].is_series() => next(),
             Kind::Unnest => Expr::Unnest(Unnest::new(next())),
-            Kind::Internal(function) => internal_call(*function, args, self.schema),
+            Kind::Internal(function) => internal_call(function, args, self.schema, self.mode)?,
         })
     }
 
@@ -200,12 +235,12 @@ impl Exprs<'_> {
     fn subquery(&self, kind: &SubqueryKind, rel: &Rel, operands: &[Expr]) -> PlanResult<Expr> {
         let name = match (kind, self.purpose) {
             (SubqueryKind::Scalar, Purpose::Plan(relations)) => {
-                let (subquery, outer_ref_columns) = (Arc::new(relations.lower(rel)?), Vec::new());
-                return Ok(Expr::ScalarSubquery(Subquery {
-                    subquery,
-                    outer_ref_columns,
+                let subquery = Subquery {
+                    subquery: Arc::new(without_ids(relations.lower(rel)?)?),
+                    outer_ref_columns: Vec::new(),
                     spans: Default::default(),
-                }));
+                };
+                return nullable(Expr::ScalarSubquery(subquery), self.schema);
             }
             (_, Purpose::Plan(_) | Purpose::Row) => {
                 return Err(Error::Predicate { reason: PredicateFault::Subquery }.into());
@@ -225,63 +260,20 @@ impl Exprs<'_> {
         Ok(variable(name, DataType::Boolean))
     }
 
-    fn unary(&self, op: Unary, value: Expr) -> PlanResult<Expr> {
-        let test = match op {
-            Unary::Plus => {
-                return match value.get_type(self.schema)? {
-                    it if it.is_numeric() || it.is_temporal() || it.is_null() => Ok(value),
-                    other => plan_err!(
-                        "operator does not exist: + {}",
-                        alluvium_rows::schema::type_name(&other)
-                    ),
-                };
-            }
-            Unary::Minus if matches!(value.get_type(self.schema), Ok(DataType::Duration(_))) => {
-                return Ok(-cast(value, super::literals::INTERVAL));
-            }
-            Unary::Minus => return Ok(Expr::Negative(value.into())),
-            Unary::IsNull => return Ok(value.is_null()),
-            Unary::IsNotNull => return Ok(value.is_not_null()),
-            Unary::Not => Expr::Not,
-            Unary::IsTrue => Expr::IsTrue,
-            Unary::IsNotTrue => Expr::IsNotTrue,
-            Unary::IsFalse => Expr::IsFalse,
-            Unary::IsNotFalse => Expr::IsNotFalse,
-            Unary::IsUnknown => Expr::IsUnknown,
-            Unary::IsNotUnknown => Expr::IsNotUnknown,
-        };
-        Ok(test(literal_as(value, DataType::Boolean).into()))
-    }
-
-    fn case(&self, operand: Option<Expr>, mut rest: Vec<Expr>) -> Expr {
+    fn case(&self, operand: Option<Expr>, mut rest: Vec<Expr>) -> PlanResult<Expr> {
         let mut otherwise = (rest.len() % 2 == 1).then(|| rest.pop()).flatten();
-        let results = rest.iter_mut().skip(1).step_by(2).chain(&mut otherwise);
-        self.among(results.collect(), &|types| {
-            get_coerce_type_for_case_expression(types, None).is_some()
-        });
-        let typed = |when| match &operand {
-            Some(value) => self.beside(when, Operator::Eq, value),
-            None => literal_as(when, DataType::Boolean),
-        };
-        let mut rest = rest.into_iter();
-        let arms = std::iter::from_fn(|| Some((typed(rest.next()?).into(), rest.next()?.into())))
-            .collect();
-        Expr::Case(Case::new(operand.map(Box::new), arms, otherwise.map(Box::new)))
-    }
-
-    /// A `bigint` that is cast to a timestamp counts seconds.
-    fn cast(&self, mut value: Expr, to: &FieldRef) -> PlanResult<Expr> {
-        if let DataType::Timestamp(unit, zone) = to.data_type()
-            && match SqlMode::of(self.state).is_postgresql() {
-                true => value.get_type(self.schema)?.is_integer(),
-                false => {
-                    *unit == TimeUnit::Nanosecond && value.get_type(self.schema)? == DataType::Int64
-                }
-            }
-        {
-            value = cast(value, DataType::Timestamp(TimeUnit::Second, zone.clone()));
-        }
-        Ok(Expr::Cast(Cast::new_from_field(value.into(), Arc::clone(to))))
+        let mut results = Vec::from_iter(rest.iter_mut().skip(1).step_by(2).chain(&mut otherwise));
+        self.alternatives(results.iter_mut().map(|it| &mut **it));
+        // The binder leaves text beside a number, and nested values, as they are. Until it is
+        // coerced, a CASE claims the type of its first result.
+        let types = results.iter().filter(|_| !self.is_naming() && 1 < results.len());
+        let mut types =
+            types.filter_map(|it| it.get_type(self.schema).ok()).filter(|it| !it.is_null());
+        let is_mixed = types.next().is_some_and(|first| types.any(|other| other != first));
+        let mut rest = rest.into_iter().map(Box::new);
+        let arms = std::iter::from_fn(|| rest.next().zip(rest.next())).collect();
+        let case = Expr::Case(Case::new(operand.map(Box::new), arms, otherwise.map(Box::new)));
+        Ok(if is_mixed { TypeCoercionRewriter::new(self.schema).f_up(case)?.data } else { case })
     }
 
     fn subscript(&self, value: Expr, index: Expr) -> PlanResult<Expr> {
@@ -299,7 +291,7 @@ impl Exprs<'_> {
             (DataType::Utf8, document) => {
                 functions::call("jsonb_extract_path", vec![document, index])
             }
-            (_, array) => array_element(array, literal_as(index, DataType::Int64)),
+            (_, array) => array_element(array, index),
         })
     }
 }

@@ -1,7 +1,6 @@
 //! Binds a statement with `alluvium_sql`, and lowers the result to a logical plan (ADR 0066).
 //!
-//! The plan has no correlated subquery, and no two of its columns share a name. `semantics` types
-//! it next.
+//! The plan has no correlated subquery, and no two of its columns share a name.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "a rule concerns a few kinds of nodes")]
 
@@ -31,11 +30,9 @@ mod calls;
 mod catalog;
 mod expressions;
 pub(crate) mod inlining;
-mod literals;
 mod operators;
 mod relations;
 pub(crate) mod result;
-mod series;
 pub(crate) mod shared;
 mod signatures;
 mod statements;
@@ -91,7 +88,8 @@ pub(crate) fn columns_of(
 }
 
 pub(crate) fn options(mode: &SqlMode, reading: Reading) -> Options {
-    Options { reading, dialect: mode.dialect, has_zone: mode.zone.is_some(), is_view: false }
+    let (zone, rounds_floats) = (mode.zone.clone(), mode.style.extra_float_digits.is_some());
+    Options { reading, dialect: mode.dialect, zone, rounds_floats, is_view: false }
 }
 
 /// Lowers the query of a statement, or with a [`Reading`] that of a view.
@@ -132,7 +130,7 @@ pub(crate) fn expr(
         options(mode, Reading::AsWritten),
     );
     let (expr, columns) = bound.map_err(from_binder)?;
-    Exprs { state, schema, columns: &columns, purpose: Purpose::Row }.lower(&expr)
+    Exprs { state, mode, schema, columns: &columns, purpose: Purpose::Row }.lower_alone(&expr)
 }
 
 pub(crate) fn data_type(name: &ast::DataType, dialect: Dialect) -> PlanResult<DataType> {

@@ -1,17 +1,13 @@
 //! Binary operators, `ANY` and `ALL`.
 
-use datafusion::arrow::datatypes::DataType;
 use datafusion::common::plan_err;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::FunctionRegistry as _;
-use datafusion::functions_nested::expr_fn::{array_has, array_max, array_min};
 use datafusion::logical_expr::planner::{PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Like, Operator, binary_expr, cast};
+use datafusion::logical_expr::{Expr, Like, Operator, binary_expr};
 use datafusion::sql::sqlparser::ast::BinaryOperator as Written;
 
 use super::expressions::Exprs;
-use super::literals::INTERVAL;
-use crate::semantics::any_of;
 use crate::semantics::power_and_age::POWER;
 
 /// The operators that DataFusion evaluates, and prints as SQL writes them.
@@ -39,27 +35,7 @@ pub(super) fn plain(op: &Written) -> PlanResult<Operator> {
     found.map_or_else(|| plan_err!("operator {text} does not exist for these types"), Ok)
 }
 
-/// Compares a value with `ANY` or `ALL` elements of a computed array.
-pub(super) fn quantified(
-    value: Expr,
-    (op, is_all): (&Written, bool),
-    array: Expr,
-) -> PlanResult<Expr> {
-    let op = plain(op)?;
-    let op = op.negate().filter(|_| is_all).unwrap_or(op);
-    let against =
-        |extreme: fn(Expr) -> Expr| binary_expr(value.clone(), op, extreme(array.clone()));
-    let is_found = match op {
-        Operator::Eq => array_has(array.clone(), value),
-        Operator::Gt | Operator::GtEq => against(array_min),
-        Operator::Lt | Operator::LtEq => against(array_max),
-        _ => against(array_min).or(against(array_max)),
-    };
-    let any = any_of(is_found, array);
-    Ok(if is_all { !any } else { any })
-}
-
-/// Returns the name that released versions give to the result of [`quantified`].
+/// Returns the name that released versions give to a comparison with `ANY` or `ALL` elements.
 pub(super) fn quantified_name(
     value: &Expr,
     (op, is_all): (&Written, bool),
@@ -99,6 +75,9 @@ pub(super) fn quantified_name(
 impl Exprs<'_> {
     pub(super) fn binary(&self, left: Expr, op: &Written, right: Expr) -> PlanResult<Expr> {
         let function = match op {
+            Written::Divide | Written::Modulo if !self.is_naming() => {
+                return Ok(binary_expr(left, plain(op)?, right));
+            }
             Written::PGExp => POWER,
             Written::PGStartsWith => "starts_with",
             _ => return self.overloaded(RawBinaryExpr { op: op.clone(), left, right }),
@@ -106,7 +85,7 @@ impl Exprs<'_> {
         Ok(self.state.udf(function)?.call(vec![left, right]))
     }
 
-    /// The operators of vectors, arrays, JSON and intervals are calls.
+    /// The operators of vectors and arrays are calls. In a name, so are those of JSON and intervals.
     fn overloaded(&self, mut expr: RawBinaryExpr) -> PlanResult<Expr> {
         for planner in self.state.expr_planners() {
             expr = match planner.plan_binary_op(expr, self.schema)? {
@@ -119,7 +98,7 @@ impl Exprs<'_> {
             (Operator::ILikeMatch, false) => (false, true),
             (Operator::NotLikeMatch, false) => (true, false),
             (Operator::NotILikeMatch, false) => (true, true),
-            (op, _) => return Ok(self.operator(expr.left, op, expr.right)),
+            (op, _) => return Ok(binary_expr(expr.left, op, expr.right)),
         };
         Ok(Expr::Like(Like::new(
             is_negated,
@@ -128,23 +107,5 @@ impl Exprs<'_> {
             None,
             ignores_case,
         )))
-    }
-
-    pub(super) fn operator(&self, left: Expr, op: Operator, right: Expr) -> Expr {
-        let mut left = self.beside(left, op, &right);
-        let mut right = self.beside(right, op, &left);
-        // A stored interval is a duration, which DataFusion cannot add to a date.
-        if let Operator::Plus | Operator::Minus = op {
-            match [&left, &right].map(|side| side.get_type(self.schema)) {
-                [Ok(DataType::Date32 | DataType::Time64(_)), Ok(DataType::Duration(_))] => {
-                    right = cast(right, INTERVAL)
-                }
-                [Ok(DataType::Duration(_)), Ok(DataType::Date32 | DataType::Time64(_))] => {
-                    left = cast(left, INTERVAL)
-                }
-                _ => {}
-            }
-        }
-        binary_expr(left, op, right)
     }
 }

@@ -8,31 +8,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use datafusion::arrow::datatypes::{DataType, Schema};
+use datafusion::arrow::datatypes::Schema;
 use datafusion::common::{
     Column, DFSchema, JoinConstraint, JoinType, NullEquality, TableReference, UnnestOptions,
-    plan_err,
+    internal_err, plan_err,
 };
 use datafusion::datasource::cte_worktable::CteWorkTable;
 use datafusion::datasource::provider_as_source;
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::binary::type_union_resolution;
 use datafusion::logical_expr::{
-    Aggregate, Expr, ExprSchemable as _, Filter, GroupingSet, Join, LogicalPlan,
-    LogicalPlanBuilder as Builder, Projection, Sort, Union, Window, cast,
+    Aggregate, Expr, Filter, GroupingSet, Join, LogicalPlan, LogicalPlanBuilder as Builder,
+    Projection, Sort, Union, Window,
 };
+use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
 use alluvium_sql::{CatalogType, ColumnId, Columns, Computed, JoinKind, Kind, Op, Rel, Sharing};
 
 use super::catalog::SessionCatalog;
 use super::expressions::{Exprs, Purpose, sort_key};
 use super::is_catalog_scan;
-use super::literals::literal_as;
 use super::result::{MARK, with_catalog_type};
 use super::shared::Shared;
 use super::usage::Usage;
-use crate::mode::SqlMode;
-use crate::semantics::document_key;
+use crate::semantics::without_ids;
 
 /// The letters of a column's name that its name in a plan keeps.
 const NAME_LETTERS_MAX: usize = 24;
@@ -64,20 +62,17 @@ fn extend(input: LogicalPlan, added: Vec<Expr>) -> PlanResult<LogicalPlan> {
     project(input, kept.chain(added))
 }
 
-/// DataFusion makes a decimal of a float beside one, and drops the zone of a time beside a date.
-fn prefer_type<'e>(cells: impl Iterator<Item = &'e mut Expr>, schema: &DFSchema) {
-    let cells = Vec::from_iter(cells.filter_map(|it| Some((it.get_type(schema).ok()?, it))));
-    let preferred = cells
-        .iter()
-        .map(|it| &it.0)
-        .filter(|it| it.is_floating() || matches!(it, DataType::Timestamp(_, Some(_))));
-    let Some(to) = preferred.max().cloned() else { return };
-    for (from, cell) in cells {
-        if (from.is_decimal() && to.is_floating()) || (from == DataType::Date32 && to.is_temporal())
-        {
-            *cell = cast(std::mem::take(cell), to.clone());
-        }
+/// The binder leaves text beside a number, and nested values, as they are.
+fn union(mut inputs: Vec<LogicalPlan>) -> PlanResult<LogicalPlan> {
+    let types = |it: &LogicalPlan| {
+        Vec::from_iter(it.schema().fields().iter().map(|it| it.data_type().clone()))
+    };
+    let is_mixed = inputs.windows(2).any(|pair| types(&pair[0]) != types(&pair[1]));
+    if is_mixed {
+        inputs = inputs.into_iter().map(without_ids).collect::<PlanResult<_>>()?;
     }
+    let union = Union::try_new_with_loose_types(inputs.into_iter().map(Arc::new).collect())?;
+    if is_mixed { TypeCoercionRewriter::coerce_union(union) } else { Ok(LogicalPlan::Union(union)) }
 }
 
 impl<'a> Relations<'a> {
@@ -112,6 +107,7 @@ impl<'a> Relations<'a> {
     fn over<'e>(&'e self, schema: &'e DFSchema) -> Exprs<'e> {
         Exprs {
             state: self.catalog.state,
+            mode: &self.catalog.mode,
             schema,
             columns: self.columns,
             purpose: Purpose::Plan(self),
@@ -136,6 +132,25 @@ impl<'a> Relations<'a> {
         list.into_iter().map(|(id, value)| Ok(self.named(exprs.lower(value)?, *id))).collect()
     }
 
+    /// Checks in a debug build that the numbers and times of a result have the binder's types.
+    fn check_types(&self, root: &Rel, plan: &LogicalPlan) -> PlanResult<()> {
+        if !cfg!(debug_assertions) || self.columns.has_parameters() {
+            return Ok(());
+        }
+        for (id, field) in root.columns().into_iter().zip(plan.schema().fields()) {
+            let (bound, planned) = (self.columns[id].sql_type.data_type(), field.data_type());
+            if bound != *planned
+                && [&bound, planned].iter().any(|it| it.is_numeric() || it.is_temporal())
+            {
+                return internal_err!(
+                    "{} is bound as {bound} and planned as {planned}",
+                    field.name()
+                );
+            }
+        }
+        Ok(())
+    }
+
     /// Gives the columns of a plan new names, by position.
     fn renamed(&self, plan: LogicalPlan, ids: &[ColumnId]) -> PlanResult<LogicalPlan> {
         let columns = plan.schema().columns().into_iter().zip(ids);
@@ -157,11 +172,13 @@ impl<'a> Relations<'a> {
             let is_marked = |it: &CatalogType| !is_view || it.declared_name().is_none();
             list.push(with_catalog_type(item, self.columns[id].catalog_type.filter(is_marked)));
         }
-        project(input, list)
+        let plan = project(input, list)?;
+        self.check_types(root, &plan).map(|()| plan)
     }
 
     pub(super) fn lower(&self, rel: &Rel) -> PlanResult<LogicalPlan> {
         let input = |nth: usize| self.lower(&rel.inputs[nth]);
+        let copied = |nth: usize| without_ids(input(nth)?);
         let (leaf, ids) = match &rel.op {
             Op::Unit => return Builder::empty(true).build(),
             Op::Scan { table, columns, .. } => {
@@ -185,51 +202,46 @@ impl<'a> Relations<'a> {
                 return self.renamed(self.work_tables.borrow()[id].clone(), columns);
             }
             Op::Recursive { id, is_all } => return self.recursive(rel, *id, *is_all),
-            Op::Join(kind, on) => return self.join(*kind, [input(0)?, input(1)?], on),
-            Op::Intersect { is_all } => {
-                return Ok(self.by_keys(Builder::intersect(input(0)?, input(1)?, *is_all)?, rel));
+            Op::Join(kind, on) => return self.join(*kind, [copied(0)?, copied(1)?], on),
+            Op::Intersect { is_all, keys } => {
+                return self.by_keys(Builder::intersect(copied(0)?, copied(1)?, *is_all)?, keys);
             }
-            Op::Except { is_all } => {
-                return Ok(self.by_keys(Builder::except(input(0)?, input(1)?, *is_all)?, rel));
+            Op::Except { is_all, keys } => {
+                return self.by_keys(Builder::except(copied(0)?, copied(1)?, *is_all)?, keys);
             }
             Op::UnionAll => {
-                let inputs = rel.inputs.iter().map(|it| self.lower(it).map(Arc::new));
-                return Union::try_new_with_loose_types(inputs.collect::<PlanResult<_>>()?)
-                    .map(LogicalPlan::Union);
+                return union((0..rel.inputs.len()).map(input).collect::<PlanResult<_>>()?);
             }
+            op @ (Op::Aggregate(_) | Op::Window(_)) => return self.unary(op, copied(0)?),
             op => return self.unary(op, input(0)?),
         };
         self.scanned.borrow_mut().extend(ids.into_iter().zip(leaf.schema().columns()));
         leaf.build()
     }
 
-    /// Has the join of `INTERSECT` or `EXCEPT` match documents by their keys.
-    fn by_keys(&self, mut plan: LogicalPlan, rel: &Rel) -> LogicalPlan {
-        let LogicalPlan::Join(join) = &mut plan else { return plan };
-        let pairs = rel.inputs[0].columns().into_iter().zip(rel.inputs[1].columns());
-        for ((left, right), ids) in join.on.iter_mut().zip(pairs) {
-            if [ids.0, ids.1].iter().all(|id| self.columns[*id].sql_type.is_document()) {
-                for side in [left, right] {
-                    *side = document_key(std::mem::take(side), false);
-                }
+    /// Has the join of `INTERSECT` or `EXCEPT` match rows by the binder's keys.
+    fn by_keys(
+        &self,
+        mut plan: LogicalPlan,
+        keys: &[alluvium_sql::Expr],
+    ) -> PlanResult<LogicalPlan> {
+        let LogicalPlan::Join(join) = &mut plan else { return Ok(plan) };
+        for ((left, right), pair) in join.on.iter_mut().zip(keys.chunks_exact(2)) {
+            for ((side, input), key) in
+                [(left, &join.left), (right, &join.right)].into_iter().zip(pair)
+            {
+                // The builder may have renamed the column.
+                let column = std::mem::take(side);
+                *side = self.over(input.schema()).lower_around(key, &column)?;
             }
         }
-        plan
+        Ok(plan)
     }
 
     fn values(&self, rows: &[Vec<alluvium_sql::Expr>]) -> PlanResult<Builder> {
         let no_columns = DFSchema::empty();
         let exprs = self.over(&no_columns);
-        let mut rows =
-            rows.iter().map(|row| exprs.lower_all(row)).collect::<PlanResult<Vec<_>>>()?;
-        for nth in 0..rows[0].len() {
-            let cells = rows.iter_mut().map(|row| &mut row[nth]);
-            exprs.among(cells.collect(), &|types| type_union_resolution(types).is_some());
-            if SqlMode::of(self.catalog.state).is_postgresql() {
-                prefer_type(rows.iter_mut().map(|row| &mut row[nth]), &no_columns);
-            }
-        }
-        Builder::values(rows)
+        Builder::values(rows.iter().map(|row| exprs.lower_all(row)).collect::<PlanResult<_>>()?)
     }
 
     fn unary(&self, op: &Op, input: LogicalPlan) -> PlanResult<LogicalPlan> {
@@ -260,8 +272,8 @@ impl<'a> Relations<'a> {
                 }))
             }
             Op::Limit { offset, count } => {
-                let rows = |count| exprs.lower(count).map(|it| literal_as(it, DataType::Int64));
-                let [offset, count] = [offset, count].map(|it| it.as_ref().map(rows).transpose());
+                let [offset, count] =
+                    [offset, count].map(|it| it.as_ref().map(|it| exprs.lower(it)).transpose());
                 Builder::from(input).limit_by_expr(offset?, count?)?.build()
             }
             // The step of a recursive query runs many times.
@@ -368,7 +380,7 @@ impl<'a> Relations<'a> {
 
     fn recursive(&self, rel: &Rel, id: usize, is_all: bool) -> PlanResult<LogicalPlan> {
         // The alias keeps the optimizer from dropping columns that only the step reads.
-        let first = Builder::from(self.lower(&rel.inputs[0])?).alias("first_step")?;
+        let first = Builder::from(without_ids(self.lower(&rel.inputs[0])?)?).alias("first_step")?;
         let name = format!("recursion_{}_{id}", self.query);
         let fields =
             first.schema().fields().iter().map(|it| it.as_ref().clone().with_nullable(true));
@@ -376,7 +388,8 @@ impl<'a> Relations<'a> {
             Arc::new(CteWorkTable::new(&name, Arc::new(Schema::new(Vec::from_iter(fields)))));
         let scan = Builder::scan(name.as_str(), provider_as_source(table), None)?.build()?;
         self.work_tables.borrow_mut().insert(id, scan);
-        let step = crate::semantics::with_nullable_conditions(self.lower(&rel.inputs[1])?)?;
+        let step =
+            crate::semantics::with_nullable_conditions(without_ids(self.lower(&rel.inputs[1])?)?)?;
         self.work_tables.borrow_mut().remove(&id);
         self.renamed(first.to_recursive_query(name, step, !is_all)?.build()?, &rel.columns())
     }

@@ -15,8 +15,8 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::StreamExt as _;
 
 use alluvium_rows::formatted::{FORMAT_KEY, marked};
-use alluvium_sql::{CatalogType, DECLARED_TYPE, SqlType};
-use alluvium_types::Dialect;
+use alluvium_sql::{CatalogType, DECLARED_TYPE, SqlType, UNSIZED_NUMERIC};
+use alluvium_types::{Dialect, TextFormat};
 
 use super::Lowered;
 
@@ -34,8 +34,8 @@ pub(crate) const TYPMOD_OFFSET: i32 = 4;
 /// What the binder knows of a column of a result.
 pub(crate) struct ResultColumn {
     pub(crate) sql_type: SqlType,
-    /// The type that a table would declare for it, if that is one of text search.
-    pub(crate) declared_type: Option<&'static str>,
+    /// The type that a table would declare for it, if that is more than its size.
+    pub(crate) declared_type: Option<String>,
     /// Whether the size of its type was declared, and not computed.
     pub(super) has_size: bool,
 }
@@ -51,6 +51,15 @@ pub(crate) fn modifier(data_type: &DataType, length: Option<i32>) -> Option<i32>
     }
 }
 
+/// Returns the OID of the arrays of a format.
+pub(crate) fn array_oid(element: TextFormat) -> i32 {
+    match element {
+        TextFormat::Uuid => 2951,
+        TextFormat::Json => 199,
+        TextFormat::Jsonb => 3807,
+    }
+}
+
 impl ResultColumn {
     fn describe(&self, mut field: Field, dialect: Dialect) -> Field {
         let (is_postgresql, is_text) =
@@ -63,9 +72,21 @@ impl ResultColumn {
                 length = declared.and_then(|it| it.try_into().ok());
                 marks.push((TYPE_OID, if is_fixed { "1042" } else { "1043" }.to_owned()));
             }
+            _ if self.sql_type.is_unsized() => {
+                marks.push((DECLARED_TYPE, UNSIZED_NUMERIC.to_owned()))
+            }
+            SqlType::Array(_) if !field.metadata().contains_key(TYPE_OID) => {
+                let declared = self.sql_type.declared_name().map(|it| (DECLARED_TYPE, it));
+                let oid = match self.sql_type.innermost() {
+                    SqlType::Character { is_fixed: false, .. } => Some(1015),
+                    element => element.format().map(array_oid),
+                };
+                marks.extend(declared.into_iter().chain(oid.map(|it| (TYPE_OID, it.to_string()))));
+            }
             _ => {}
         }
-        let size = modifier(field.data_type(), length).filter(|_| self.has_size);
+        let has_size = self.has_size && !self.sql_type.is_unsized();
+        let size = modifier(field.data_type(), length).filter(|_| has_size);
         marks.extend(size.map(|it| (TYPE_MODIFIER, it.to_string())));
         for (key, value) in marks.into_iter().filter(|_| is_postgresql) {
             field.metadata_mut().insert(key.to_owned(), value);
@@ -75,7 +96,7 @@ impl ResultColumn {
 }
 
 impl Lowered {
-    /// Marks the columns of its plan, before or after typing, with what Arrow's types do not tell.
+    /// Marks the columns of its plan with what Arrow's types do not tell.
     pub(crate) fn described(&self, columns: &SchemaRef, dialect: Dialect) -> SchemaRef {
         let fields = columns.fields().iter().enumerate().map(|(nth, field)| {
             let field = restore_type(field.as_ref().clone(), self.plan.schema().field(nth));
@@ -92,7 +113,11 @@ pub(crate) fn type_modifier(column: &Field) -> Option<i32> {
 
 /// Returns the declared types that columns are marked with.
 pub(crate) fn declared_types(result: &Schema) -> BTreeMap<String, String> {
-    let columns = result.fields().iter();
+    // Only the elements of an array of numerics have no size, which no table can declare.
+    let columns = result
+        .fields()
+        .iter()
+        .filter(|it| !(it.data_type().is_list() && SqlType::of_field(it).is_unsized()));
     columns
         .filter_map(|it| Some((it.name().clone(), it.metadata().get(DECLARED_TYPE)?.clone())))
         .collect()
@@ -121,12 +146,10 @@ pub(super) fn with_catalog_type(item: Expr, catalog_type: Option<CatalogType>) -
     item.unalias().alias_with_metadata(name, Some(metadata.into()))
 }
 
-/// Gives a column the catalog type that it had before typing, unless that has widened it.
+/// Gives a column the type that it was described with, unless the plan has widened it.
 fn restore_type(mut column: Field, planned: &Field) -> Field {
-    let fits = match column.data_type() {
-        DataType::List(element) => *element.data_type() == DataType::Int32,
-        other => other.is_string(),
-    };
+    let fits = SqlType::of(column.data_type()) == SqlType::of(planned.data_type())
+        || (column.data_type().is_string() && planned.data_type().is_string());
     for key in TYPE_KEYS {
         match planned.metadata().get(key).filter(|_| fits) {
             Some(value) => column.metadata_mut().insert(key.to_owned(), value.clone()),

@@ -6,26 +6,35 @@ use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
 use datafusion::logical_expr::{Expr, ExprSchemable as _};
 
-use alluvium_sql::{Argument, Call, Signature, any_vector};
+use alluvium_sql::{Argument, Call, Callee, Signature, any_vector};
 
 use super::expressions::{Exprs, literal, variable};
 use crate::functions::aggregate::Aggregate;
 use crate::functions::scalar::Unresolved;
 use crate::vector::takes_vectors;
 
-/// Returns whether a session has a function by a name, other than that of the library.
-pub(super) fn has_own(name: &str, state: &SessionState) -> bool {
-    match (state.scalar_functions().get(name), state.aggregate_functions().get(name)) {
-        (Some(it), _) => Unresolved::of(it).is_none_or(|it| it.built_in.is_some()),
-        (_, Some(it)) => Aggregate::unresolved(it).is_none_or(|it| it.built_in.is_some()),
-        _ => !alluvium_functions::is_declared(name),
+/// Returns the functions that a name stands for in a session.
+pub(super) fn callee(written: &str, state: &SessionState) -> Callee {
+    let (name, shared) = if let Some(it) = state.scalar_functions().get(written) {
+        (it.name(), Unresolved::of(it).map(|it| (it.function, it.built_in.is_some())))
+    } else if let Some(it) = state.window_functions().get(written) {
+        (it.name(), None)
+    } else if let Some(it) = state.aggregate_functions().get(written) {
+        (it.name(), Aggregate::unresolved(it).map(|it| (it.name, it.built_in.is_some())))
+    } else {
+        (written, None)
+    };
+    Callee {
+        name: name.to_owned(),
+        library: shared.map(|it| it.0),
+        is_own: shared.is_none_or(|it| it.1),
     }
 }
 
 impl Exprs<'_> {
     pub(super) fn signature(&self, call: &Call, arguments: Vec<Argument<'_>>) -> Option<Signature> {
         let (state, name) = (self.state, call.name.as_str());
-        if !has_own(name, state) {
+        if !callee(name, state).is_own {
             return None;
         }
         let has_null = arguments.iter().any(|it| matches!(it, Argument::Of(DataType::Null)));
@@ -42,7 +51,11 @@ impl Exprs<'_> {
         let lowered = lowered.ok()?;
         let (name, parameters) = match &lowered {
             // The library's function of that name would take the call too.
-            Expr::ScalarFunction(it) if has_null || Unresolved::of(&it.func).is_some() => {
+            Expr::ScalarFunction(it)
+                if has_null
+                    || Unresolved::of(&it.func).is_some()
+                    || takes_vectors(it, self.schema) =>
+            {
                 (it.name(), self.parameters(it)?)
             }
             Expr::ScalarFunction(it) => (it.name(), Vec::new()),

@@ -13,7 +13,6 @@ use alluvium_sql::{Columns, Op};
 use crate::lower::{self, Lowered, Origin};
 use crate::schemas;
 use crate::scope::QueryScope;
-use crate::semantics::Typing;
 use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::IntermediateTable;
 use crate::sql::{Part, Statement};
@@ -24,7 +23,6 @@ pub(crate) struct Binding {
     /// By the number of each use of a table.
     pub(crate) origins: Vec<Origin>,
     pub(crate) intermediates: BTreeMap<usize, IntermediateTable>,
-    pub(crate) typing: Arc<Typing>,
 }
 
 pub(crate) struct BoundQuery {

@@ -8,6 +8,7 @@ use datafusion::catalog::TableProvider;
 use datafusion::error::Result as PlanResult;
 
 use alluvium_sql::SqlType;
+use alluvium_types::Dialect;
 
 use crate::changes::ChangesTable;
 use crate::condition::with_declared_types;
@@ -16,16 +17,12 @@ use crate::lower::result::with_output_names;
 use crate::lower::{Lowered, TableColumns, whole_table};
 use crate::scan::DatasetTable;
 use crate::search::functions::SearchTable;
-use crate::semantics::{Typing, typed_plan};
 use crate::view::query::QueryViewTable;
 use crate::view::{ViewTable, stored_format};
 
 /// Returns the columns of the result of a lowered plan, without running it.
-pub(crate) fn result_columns(lowered: &Lowered, typing: &Typing) -> SchemaRef {
-    // A parameter without a type can make typing fail where its value will not.
-    let typed = typed_plan(lowered.plan.clone(), typing);
-    let columns = with_output_names(typed.as_ref().unwrap_or(&lowered.plan).schema().inner());
-    lowered.described(&columns, typing.mode.dialect)
+pub(crate) fn result_columns(lowered: &Lowered, dialect: Dialect) -> SchemaRef {
+    lowered.described(&with_output_names(lowered.plan.schema().inner()), dialect)
 }
 
 pub(crate) fn of_table(table: &Arc<dyn TableProvider>) -> PlanResult<TableColumns> {

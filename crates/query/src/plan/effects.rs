@@ -50,6 +50,12 @@ pub(super) fn none_in_explain(mut plan: LogicalPlan) -> PlanResult<LogicalPlan> 
     Ok(plan)
 }
 
+/// Returns whether a plan has effects that follow the order of a window. They need one partition.
+pub(super) fn are_ordered(plan: &LogicalPlan) -> PlanResult<bool> {
+    let has_window = plan.exists(|node| Ok(matches!(node, LogicalPlan::Window(_))))?;
+    Ok(has_window && plan.exists(|node| Ok(!effects_of(node)?.is_empty()))?)
+}
+
 fn effects_of(plan: &LogicalPlan) -> PlanResult<Vec<Expr>> {
     if let LogicalPlan::Limit(limit) = plan {
         return effects_of(&limit.input);

@@ -3,7 +3,6 @@
 //! It recurses as deep as the statement nests, so it runs on `exec::planning_thread`.
 
 use crate::catalog::postgres::{PG_CATALOG, is_catalog_table};
-use crate::mode::SqlMode;
 use crate::scan::local_files::{self, FileOpener};
 use crate::schemas;
 use crate::sql::Statement;
@@ -15,7 +14,6 @@ use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::execution::{FunctionRegistry as _, SendableRecordBatchStream};
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::sql::sqlparser::ast::{Visit, VisitMut};
 
 use alluvium_sql::parser::ParsedQuery;
 
@@ -36,7 +34,6 @@ use crate::lower::{self, Lowered, result::restore_columns};
 use crate::name_lookup::names_in;
 use crate::scope::QueryScope;
 use crate::search::{self, top_k::use_indexes};
-use crate::semantics::{Typing, typed_plan};
 use crate::sources::Sources;
 use alluvium_sql::syntax::{Names, Relation, precedence, tables_in};
 use bound::BoundQuery;
@@ -65,7 +62,7 @@ pub(crate) mod views;
 /// A query that is ready to be lowered.
 pub(crate) enum Input {
     /// As [`Planner::resolve`] returns it.
-    Tree(Box<(ParsedQuery, Typing, Names)>),
+    Tree(Box<(ParsedQuery, Names)>),
     Bound(Arc<BoundQuery>),
 }
 
@@ -177,14 +174,14 @@ impl Planner {
         memory_bytes: usize,
         lookup: &mut Option<ResultLookup>,
     ) -> Result<(Execution, SchemaRef), Error> {
-        let (lowered, typing, mut state) =
-            Box::pin(self.lowered(input, scope, memory_bytes)).await?;
+        let (lowered, mut state) = Box::pin(self.lowered(input, scope, memory_bytes)).await?;
         let columns = lowered.described(lowered.plan.schema().inner(), scope.mode.dialect);
         let plan = lowered.plan;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
         // One partition keeps changes in log order.
         let is_serial = is_point_lookup(&plan).map_err(recovered)?
             || scans_only_catalog(&plan).map_err(recovered)?
+            || effects::are_ordered(&plan).map_err(recovered)?
             || crate::changes::is_read_by(&plan).map_err(recovered)?;
         if is_serial {
             state.config_mut().options_mut().execution.target_partitions = 1;
@@ -193,7 +190,7 @@ impl Planner {
             lookup.matches_plan(&scope.dependencies) && matches!(is_repeatable(&plan), Ok(true))
         });
         let plan = self
-            .optimize_once((sql, plan), scope, |it| optimized(it, &typing, scope, &state))
+            .optimize_once((sql, plan), scope, |it| optimized(it, scope, &state))
             .map_err(recovered)?;
         let plan = shared_filters::push_down(plan, &state).map_err(recovered)?;
         let plan = use_indexes(plan).map_err(recovered)?;
@@ -218,25 +215,25 @@ impl Planner {
         }
     }
 
-    /// Returns the plan of a query before typing, and its session.
+    /// Returns the plan of a query, and its session.
     pub(crate) async fn lowered(
         &self,
         input: Input,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
-    ) -> Result<(Lowered, Arc<Typing>, SessionState), Error> {
+    ) -> Result<(Lowered, SessionState), Error> {
         let tables = match &input {
-            Input::Tree(resolved) => resolved.2.tables().collect(),
+            Input::Tree(resolved) => resolved.1.tables().collect(),
             Input::Bound(query) => query.names(),
         };
         Box::pin(self.bind_views(&tables, scope, memory_bytes)).await?;
         let state = self.state(scope, memory_bytes)?;
-        let (plan, typing) = match input {
-            Input::Tree(resolved) => (lower::statement(&resolved.0, &state), Arc::new(resolved.1)),
-            Input::Bound(query) => (query.lower(&state), Arc::clone(&query.binding.typing)),
+        let plan = match input {
+            Input::Tree(resolved) => lower::statement(&resolved.0, &state),
+            Input::Bound(query) => query.lower(&state),
         };
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
-        Ok((plan, typing, state))
+        Ok((plan, state))
     }
 
     /// Returns the tree of a query, with its names as the catalog spells them.
@@ -244,12 +241,12 @@ impl Planner {
         &self,
         sql: &Statement,
         scope: &QueryScope,
-    ) -> Result<(ParsedQuery, Typing, Names), Error> {
+    ) -> Result<(ParsedQuery, Names), Error> {
         let mut query = sql.sql().query()?;
         let names = self.names_of(tables_in(&query.body), None, scope)?;
         names.fold(&mut query.body);
-        let typing = prepare(&mut query.body, &scope.mode)?;
-        Ok((query, typing, names))
+        precedence::restore(&mut query.body);
+        Ok((query, names))
     }
 
     /// Returns the names that a statement may mean which reads some tables, and may change one.
@@ -284,24 +281,16 @@ impl Planner {
     }
 }
 
-/// Types and optimizes a bound plan.
+/// Optimizes a bound plan.
 fn optimized(
-    plan: LogicalPlan,
-    typing: &Typing,
+    mut plan: LogicalPlan,
     scope: &QueryScope,
     state: &SessionState,
 ) -> PlanResult<LogicalPlan> {
-    let mut plan = typed_plan(plan, typing)?;
     if !scope.bound().is_empty() {
         plan = crate::view::query::inline(plan)?;
     }
     // The optimizer computes what is constant.
     let plan = lower::inlining::optimize(effects::keep_effects(plan)?, state)?;
     effects::none_in_explain(plan)
-}
-
-/// Prepares a statement for the binder.
-fn prepare(statement: &mut (impl Visit + VisitMut), mode: &SqlMode) -> Result<Typing, Error> {
-    precedence::restore(statement);
-    Typing::of(statement, mode.clone())
 }

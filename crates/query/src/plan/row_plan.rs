@@ -60,14 +60,14 @@ impl Planner {
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<Option<RowPlan>, Error> {
-        let (statement, typing, _) = self.resolve(sql, scope)?;
+        let (statement, _) = self.resolve(sql, scope)?;
         let state = self.state(scope, memory_bytes)?;
         let compiled = lower::statement(&statement, &state).and_then(|lowered| {
             if !is_repeatable(&lowered.plan)? {
                 return Ok(None);
             }
             let columns = lowered.described(lowered.plan.schema().inner(), scope.mode.dialect);
-            let plan = optimized(lowered.plan, &typing, scope, &state)?;
+            let plan = optimized(lowered.plan, scope, &state)?;
             let compiled = RowPlan::of(&plan, table, &state)?;
             Ok(compiled.map(|it| RowPlan { schema: restored_schema(&it.schema, &columns), ..it }))
         });

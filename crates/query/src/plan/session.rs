@@ -90,8 +90,6 @@ impl SharedSession {
         let mut template = semantics::with_rules(crate::functions::with_operators(builder))
             .with_analyzer_rule(Arc::new(PacePatterns))
             .build();
-        drop(template.register_udf(Arc::new(semantics::marker())).map_err(Error::setup)?);
-        drop(template.register_udf(Arc::new(semantics::dialect_marker())).map_err(Error::setup)?);
         template.register_function_rewrite(Arc::new(CheckIntegers)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(AnyToInList)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(ByteaLiterals)).map_err(Error::setup)?;

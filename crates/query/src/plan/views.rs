@@ -12,14 +12,13 @@ use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::QueryViewRecord;
 use alluvium_types::{DataType, DatasetName, LogIndex, QueryView, Rights};
 
-use super::{Planner, prepare};
+use super::Planner;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::identity::referenced;
 use crate::lower::{self, Lowered};
 use crate::name_lookup::query_view;
 use crate::scope::{QueryScope, WithinView};
-use crate::semantics::typed_plan;
 use crate::view::query::{QueryViewTable, inline};
 use crate::view::settings::{of_stored_query, selects_by_time};
 use crate::view_sources::with_columns;
@@ -109,7 +108,7 @@ impl Planner {
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, budget.0))?;
         let declared = record.view.columns.iter().zip(&result);
         let declared =
-            declared.filter_map(|(it, own)| Some((it.name.clone(), own.declared_type?.into())));
+            declared.filter_map(|(it, own)| Some((it.name.clone(), own.declared_type.clone()?)));
         let (declared_types, types) =
             (declared.collect(), result.into_iter().map(|it| it.sql_type).collect());
         let is_open = is_open && mode.zone == scope.mode.zone;
@@ -158,12 +157,11 @@ impl Planner {
             }
         }
         let mut query = *alluvium_sql::parser::stored_query(&view.query)?;
-        let typing = prepare(&mut query, &scope.mode)?;
+        alluvium_sql::syntax::precedence::restore(&mut query);
         let state = self.state(&scope, memory_bytes)?;
         let plan_as = |reading| {
             let lowered = lower::query(&query, Some(reading), &state)?;
-            typed_plan(lowered.plan, &typing)
-                .and_then(|plan| fix_instants(plan, &scope.mode, reading == Reading::AsWritten))
+            fix_instants(lowered.plan, &scope.mode, reading == Reading::AsWritten)
                 .map(|plan| Lowered { plan, ..lowered })
         };
         let planned = plan_as(reading);

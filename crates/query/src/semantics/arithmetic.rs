@@ -1,15 +1,20 @@
-//! Numeric functions that typing puts into a plan.
+//! Numeric functions that the binder puts into a plan.
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, AsArray as _, Decimal128Array, Float64Array};
+use datafusion::arrow::array::{
+    Array as _, ArrayRef, AsArray as _, Decimal128Array, Decimal256Array, Float64Array,
+};
 use datafusion::arrow::compute::{binary, try_binary};
 use datafusion::arrow::datatypes::{
-    ArrowNativeTypeOp as _, DataType, Decimal128Type, DecimalType as _, Float64Type, Int32Type,
-    i256,
+    ArrowNativeTypeOp as _, DataType, Decimal128Type, Decimal256Type, DecimalType as _,
+    Float64Type, Int32Type, i256,
 };
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::Result as PlanResult;
+
+use alluvium_rows::cast::cast;
+use alluvium_sql::Rounding;
 
 use super::function::Function;
 
@@ -25,7 +30,7 @@ impl Function for AsDouble {
     }
 
     fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
-        Ok(alluvium_rows::cast::cast(&args[0], &DataType::Float64)?)
+        Ok(cast(&args[0], &DataType::Float64)?)
     }
 }
 
@@ -71,34 +76,118 @@ impl Function for Quotient {
     }
 
     fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
-        let [left, right] = [0, 1].map(|side| args[side].as_primitive::<Decimal128Type>());
         let DataType::Decimal128(_, scale) = self.to else {
             unreachable!("a quotient is a decimal")
         };
-        let shift = i32::from(scale) - i32::from(left.scale()) + i32::from(right.scale());
-        let factor = i256::from_i128(10).pow_checked(shift.unsigned_abs())?;
-        let overflow = || {
-            ArrowError::ArithmeticOverflow(format!(
-                "quotient is out of range for {}",
-                alluvium_rows::schema::type_name(&self.to)
-            ))
+        let shift = i32::from(scale) - scale_of(&args[0]) + scale_of(&args[1]);
+        let [up, down] = [shift, -shift].map(|it| power_of_ten(it.max(0)));
+        let (up, down) = (up?, down?);
+        let wide = |left: i256, right: i256| {
+            let (dividend, divisor) = (left.mul_checked(up)?, right.mul_checked(down)?);
+            let quotient = divided(dividend, divisor, Rounding::Nearest)?.to_i128();
+            let quotient =
+                quotient.filter(|it| Decimal128Type::is_valid_decimal_precision(*it, 38));
+            quotient.ok_or_else(|| {
+                let name = alluvium_rows::schema::type_name(&self.to);
+                ArrowError::ArithmeticOverflow(format!("quotient is out of range for {name}"))
+            })
         };
-        let narrow_factor = factor.to_i128().map(i128::unsigned_abs);
-        let narrow = |left: u128, right: u128| {
-            left.checked_mul(narrow_factor?)?.checked_add(right / 2)?.checked_div(right)
+        let factor = up.to_i128().filter(|_| 0 <= shift).map(i128::unsigned_abs);
+        let narrow = |left: i128, right: i128| {
+            let (dividend, divisor) = (left.unsigned_abs(), right.unsigned_abs());
+            let size =
+                dividend.checked_mul(factor?)?.checked_add(divisor / 2)?.checked_div(divisor)?;
+            let size = i128::try_from(size).ok()?;
+            Decimal128Type::is_valid_decimal_precision(size, 38)
+                .then(|| size * left.signum() * right.signum())
         };
-        let quotients: Decimal128Array = try_binary(left, right, |left, right| {
-            let size = match narrow(left.unsigned_abs(), right.unsigned_abs()) {
-                Some(size) => i128::try_from(size).ok(),
-                None => {
-                    let dividend = i256::from_i128(left).wrapping_abs().mul_checked(factor)?;
-                    let divisor = i256::from_i128(right).wrapping_abs();
-                    dividend.add_checked(divisor >> 1)?.div_checked(divisor)?.to_i128()
-                }
+        let quotients: Decimal128Array =
+            match [0, 1].map(|side| args[side].as_primitive_opt::<Decimal128Type>()) {
+                [Some(left), Some(right)] => try_binary(left, right, |left, right| {
+                    let exact = || wide(i256::from_i128(left), i256::from_i128(right));
+                    narrow(left, right).map_or_else(exact, Ok)
+                })?,
+                _ => try_binary(&widened(&args[0])?, &widened(&args[1])?, wide)?,
             };
-            let size = size.filter(|size| Decimal128Type::is_valid_decimal_precision(*size, 38));
-            Ok(size.ok_or_else(overflow)? * left.signum() * right.signum())
-        })?;
         Ok(Arc::new(quotients.with_data_type(self.to.clone())))
     }
+}
+
+/// Rounds a decimal to some places, in its own type.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(super) struct Rounded(pub(super) Rounding);
+
+impl Function for Rounded {
+    const NAME: &'static str = "decimal_round";
+
+    fn result_type(&self, first: &DataType) -> DataType {
+        first.clone()
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        let (values, scale) = (widened(&args[0])?, scale_of(&args[0]));
+        let places = args[1].as_primitive::<Int32Type>();
+        let rounded: Decimal256Array = try_binary(&values, places, |value, places| {
+            let step = power_of_ten(scale.saturating_sub(places).clamp(0, 76))?;
+            divided(value, step, self.0)?.mul_checked(step)
+        })?;
+        narrowed(rounded.with_data_type(values.data_type().clone()), args[0].data_type())
+    }
+}
+
+/// A power of a decimal, in a type that holds all its digits.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(super) struct Power {
+    pub(super) exponent: u8,
+    pub(super) to: DataType,
+}
+
+impl Function for Power {
+    const NAME: &'static str = "decimal_power";
+
+    fn result_type(&self, _first: &DataType) -> DataType {
+        self.to.clone()
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        let powers = widened(&args[0])?
+            .try_unary::<_, Decimal256Type, _>(|base| base.pow_checked(self.exponent.into()))?;
+        let scale = i8::try_from(scale_of(&args[0]) * i32::from(self.exponent));
+        narrowed(powers.with_precision_and_scale(76, scale.expect("the digits fit"))?, &self.to)
+    }
+}
+
+fn scale_of(decimals: &ArrayRef) -> i32 {
+    match decimals.data_type() {
+        DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) => (*scale).into(),
+        _ => 0,
+    }
+}
+
+fn power_of_ten(exponent: i32) -> Result<i256, ArrowError> {
+    i256::from_i128(10).pow_checked(exponent.unsigned_abs())
+}
+
+fn widened(decimals: &ArrayRef) -> Result<Decimal256Array, ArrowError> {
+    let scale = i8::try_from(scale_of(decimals)).expect("it is the scale of a decimal");
+    Ok(cast(decimals, &DataType::Decimal256(76, scale))?.as_primitive().clone())
+}
+
+fn narrowed(decimals: Decimal256Array, to: &DataType) -> PlanResult<ArrayRef> {
+    decimals.validate_decimal_precision(76)?;
+    Ok(cast(&decimals, to)?)
+}
+
+fn divided(dividend: i256, divisor: i256, rounding: Rounding) -> Result<i256, ArrowError> {
+    let (quotient, rest) = (dividend.div_checked(divisor)?, dividend.mod_checked(divisor)?);
+    let is_negative = dividend.is_negative() != divisor.is_negative();
+    let is_away = match rounding {
+        _ if rest == i256::ZERO => false,
+        Rounding::Down => is_negative,
+        Rounding::Up => !is_negative,
+        Rounding::TowardZero => false,
+        Rounding::Nearest => divisor.wrapping_abs() - rest.wrapping_abs() <= rest.wrapping_abs(),
+    };
+    let step = if is_negative { i256::MINUS_ONE } else { i256::ONE };
+    if is_away { quotient.add_checked(step) } else { Ok(quotient) }
 }

@@ -1,7 +1,4 @@
-//! Operators on arrays.
-//!
-//! DataFusion's `ANY` ignores NULL elements and gives NULL for an empty array, and its other
-//! operators take an array literal for one element.
+//! `ANY` over an array, and the field ids in the types of stored arrays.
 
 use std::sync::Arc;
 
@@ -9,48 +6,16 @@ use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, BooleanArray}
 use datafusion::arrow::compute;
 use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{Expr, LogicalPlan, cast};
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
 
 use super::function::Function;
-use super::operand::Operand;
-use super::rewrite::{project, replace, type_of};
+use super::rewrite::{replace, type_of};
 use crate::vector::is_vector;
 
-/// Corrects a comparison with `ANY` elements of an array for NULLs, and for an empty array.
-pub(crate) fn any_of(is_found: Expr, array: Expr) -> Expr {
-    AnyOf.call(vec![is_found, array])
-}
-
-/// Casts an array literal to the type of the array on the other side of an operator.
-#[derive(Debug)]
-pub(super) struct LiteralOperands;
-
-impl ExprPlanner for LiteralOperands {
-    fn plan_binary_op(
-        &self,
-        mut expr: RawBinaryExpr,
-        schema: &DFSchema,
-    ) -> PlanResult<PlannerResult<RawBinaryExpr>> {
-        let convert = |text: &mut Expr, other: &Expr| {
-            let literal = text.as_literal().and_then(|value| value.try_as_str()?);
-            if literal.is_some_and(|text| text.trim_start().starts_with('{'))
-                && let to @ DataType::List(_) = type_of(other, schema)
-                && !is_vector(&to)
-            {
-                replace(text, |text| cast(text, to));
-            }
-        };
-        convert(&mut expr.left, &expr.right);
-        convert(&mut expr.right, &expr.left);
-        Ok(PlannerResult::Original(expr))
-    }
-}
-
+/// DataFusion's `ANY` ignores NULL elements, and gives NULL for an empty array.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct AnyOf;
+pub(super) struct AnyOf;
 
 impl Function for AnyOf {
     const NAME: &'static str = "any_of";
@@ -78,45 +43,32 @@ impl Function for AnyOf {
     }
 }
 
-/// Removes the field ids from the types of stored arrays that meet other arrays. DataFusion takes
-/// such types for equal in some places, and not in others.
-pub(super) fn unify_elements(operands: &mut [Operand<'_>]) -> bool {
-    operands.windows(2).any(|it| it[0].data_type != it[1].data_type) && remove_ids(operands)
+fn has_ids(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::List(_)) && WithoutIds.result_type(data_type) != *data_type
 }
 
-/// Removes the field ids from the inputs of an operator that copies single values, which drops them.
-pub(super) fn remove_input_ids(plan: LogicalPlan) -> PlanResult<Transformed<LogicalPlan>> {
-    use LogicalPlan::{Aggregate, Join, Subquery, Window};
-    let has_ids = |it: &FieldRef| WithoutIds.result_type(it.data_type()) != *it.data_type();
-    let copies = matches!(plan, Aggregate(_) | Join(_) | Subquery(_) | Window(_));
-    if !copies || !plan.inputs().iter().flat_map(|it| it.schema().fields()).any(has_ids) {
-        return Ok(Transformed::no(plan));
+/// Removes the field ids from the columns of a plan. An operator that copies single values drops
+/// them, and DataFusion takes types with and without them for equal only in some places.
+pub(crate) fn without_ids(input: LogicalPlan) -> PlanResult<LogicalPlan> {
+    let has_ids = |it: &FieldRef| has_ids(it.data_type());
+    // A projection between two joins would keep them from being reordered.
+    if !input.schema().fields().iter().any(has_ids) {
+        return Ok(input);
     }
-    plan.map_children(|input| {
-        // A projection between two joins would keep them from being reordered.
-        if !input.schema().fields().iter().any(has_ids) {
-            return Ok(Transformed::no(input));
-        }
-        let columns = input.schema().iter().map(|column @ (table, field)| match has_ids(field) {
-            true => {
-                WithoutIds.call(vec![column.into()]).alias_qualified(table.cloned(), field.name())
-            }
-            false => column.into(),
-        });
-        project(columns.collect(), input.into()).map(Arc::unwrap_or_clone).map(Transformed::yes)
-    })
+    let columns = input.schema().iter().map(|column @ (table, field)| match has_ids(field) {
+        true => WithoutIds.call(vec![column.into()]).alias_qualified(table.cloned(), field.name()),
+        false => column.into(),
+    });
+    Projection::try_new(columns.collect(), input.into()).map(LogicalPlan::Projection)
 }
 
-pub(super) fn remove_ids(operands: &mut [Operand<'_>]) -> bool {
-    let mut is_changed = false;
-    for operand in operands {
-        let plain = WithoutIds.result_type(&operand.data_type);
-        if plain != operand.data_type {
-            replace(operand.expr, |array| WithoutIds.call(vec![array]));
-            (operand.data_type, is_changed) = (plain, true);
-        }
+/// Removes the field ids from an array that is an alternative to others.
+pub(crate) fn remove_ids(value: &mut Expr, schema: &DFSchema) {
+    // The type of a long chain of operators is slow to compute, and they return no stored array.
+    let is_plain = matches!(value, Expr::BinaryExpr(_) | Expr::Case(_) | Expr::Literal(..));
+    if !is_plain && has_ids(&type_of(value, schema)) {
+        replace(value, |array| WithoutIds.call(vec![array]));
     }
-    is_changed
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -34,7 +34,10 @@ impl Function for Unambiguous {
 }
 
 /// Has a typed plan read its dates in an order.
-pub(super) fn apply_to_plan(plan: LogicalPlan, order: DateOrder) -> PlanResult<LogicalPlan> {
+pub(crate) fn apply_to_plan(plan: LogicalPlan, order: DateOrder) -> PlanResult<LogicalPlan> {
+    if order == DateOrder::Mdy {
+        return Ok(plan);
+    }
     let edited = plan.transform_up_with_subqueries(|mut node| {
         let schema = merge_schema(&node.inputs());
         if let LogicalPlan::Join(join) = &mut node {
@@ -52,7 +55,7 @@ pub(super) fn apply_to_plan(plan: LogicalPlan, order: DateOrder) -> PlanResult<L
 }
 
 /// Has a typed expression read its dates in an order, unless a part already has one.
-pub(super) fn apply(expr: &mut Expr, schema: &DFSchema, order: DateOrder) -> PlanResult<bool> {
+pub(crate) fn apply(expr: &mut Expr, schema: &DFSchema, order: DateOrder) -> PlanResult<bool> {
     edit_up(expr, &mut |node| match node {
         Expr::Cast(Cast { expr: value, field }) | Expr::TryCast(TryCast { expr: value, field }) => {
             Ok(holds_dates(field.data_type()) && read_as_date(value, schema, order)?)
@@ -93,7 +96,7 @@ fn holds_text(data_type: &DataType) -> bool {
 }
 
 /// Makes a value that is about to become a date unambiguous, if it is text.
-pub(super) fn read_as_date(
+pub(crate) fn read_as_date(
     value: &mut Expr,
     schema: &DFSchema,
     order: DateOrder,

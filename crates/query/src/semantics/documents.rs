@@ -18,7 +18,7 @@ use super::function::Function;
 /// How deep a document is compared by value. No stored one nests deeper.
 const DEPTH_MAX: usize = 128;
 
-pub(crate) fn document_key(document: Expr, is_by_value: bool) -> Expr {
+pub(super) fn document_key(document: Expr, is_by_value: bool) -> Expr {
     Key { is_by_value }.call(vec![document])
 }
 

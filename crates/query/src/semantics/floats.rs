@@ -9,9 +9,9 @@ use arrow::datatypes::{DataType, Float64Type};
 use arrow::error::ArrowError;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, Operator};
+use datafusion::sql::sqlparser::ast::BinaryOperator;
 
 use super::function::Function;
-use super::operand::{Kind, Operand, Scope, has};
 use super::power_and_age::power_function;
 
 type Kernel = fn(f64) -> f64;
@@ -32,46 +32,20 @@ const FUNCTIONS: [(&str, Kernel); 13] = [
     ("tan", f64::tan),
 ];
 
-impl Scope<'_> {
-    pub(super) fn check_floats(&self, expr: &mut Expr) -> bool {
-        use Operator::{Divide, Minus, Multiply, Plus};
-        let arguments = |operands: Vec<Operand<'_>>, to: DataType| {
-            Vec::from_iter(operands.into_iter().map(|mut it| {
-                it.cast_to(&to);
-                std::mem::take(it.expr)
-            }))
-        };
-        *expr = match expr {
-            Expr::BinaryExpr(it) if matches!(it.op, Plus | Minus | Multiply | Divide) => {
-                let sides = self.operands([it.left.as_mut(), it.right.as_mut()]);
-                if !has(&sides, Kind::Float) || has(&sides, Kind::Other) {
-                    return false;
-                }
-                let are_real = sides
-                    .iter()
-                    .all(|it| it.data_type == DataType::Float32 || !it.data_type.is_numeric());
-                Arithmetic(it.op).call(arguments(
-                    sides,
-                    if are_real { DataType::Float32 } else { DataType::Float64 },
-                ))
-            }
-            Expr::ScalarFunction(call) => {
-                let name = call.func.name();
-                let known = FUNCTIONS.iter().position(|it| it.0 == name && call.args.len() == 1);
-                if known.is_none() && name != "power" {
-                    return false;
-                }
-                let args = self.operands(&mut call.args);
-                if has(&args, Kind::Other) || (name == "round" && !has(&args, Kind::Float)) {
-                    return false;
-                }
-                let function = known.map_or_else(power_function, |nth| Checked(nth).into_udf());
-                function.call(arguments(args, DataType::Float64))
-            }
-            _ => return false,
-        };
-        true
-    }
+pub(super) fn arithmetic(op: &BinaryOperator, sides: Vec<Expr>) -> Expr {
+    let op = match op {
+        BinaryOperator::Plus => Operator::Plus,
+        BinaryOperator::Minus => Operator::Minus,
+        BinaryOperator::Multiply => Operator::Multiply,
+        _ => Operator::Divide,
+    };
+    Arithmetic(op).call(sides)
+}
+
+/// Calls one of [`FUNCTIONS`], or `power`.
+pub(super) fn function(name: &str, args: Vec<Expr>) -> Expr {
+    let known = FUNCTIONS.iter().position(|it| it.0 == name);
+    known.map_or_else(power_function, |nth| Checked(nth).into_udf()).call(args)
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -1,4 +1,4 @@
-//! The second stage: replaces what DataFusion would evaluate wrongly. It changes no type.
+//! The first stage: replaces what DataFusion would evaluate wrongly. It changes no type.
 
 use crate::mode::SqlMode;
 use std::sync::Arc;
@@ -27,14 +27,14 @@ impl AnalyzerRule for Guards {
     }
 
     fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> PlanResult<LogicalPlan> {
-        // Typing has applied the dialect, which differs between the views of one plan.
+        // The binder has applied the dialect, which differs between the views of one plan.
         let zone = config.execution.time_zone.as_deref().filter(|it| *it != "UTC").map(Arc::from);
         let mode = SqlMode { zone, ..SqlMode::default() };
         Ok(plan.transform_up_with_subqueries(|node| guard_plan(node, &mode))?.data)
     }
 }
 
-/// Takes a typed condition that is part of no plan through the second and third stage.
+/// Takes a typed condition that is part of no plan through both stages.
 pub(crate) fn guarded_filter(
     mut expr: Expr,
     schema: DFSchema,

@@ -23,8 +23,8 @@ use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, ident, lit, when};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
 use super::function::Function;
+use super::instants::NANOS_PER_DAY;
 use super::rewrite::{columns, compared, edit_children, edit_named, project, replace, type_of};
-use super::times::NANOS_PER_DAY;
 use super::unsupported;
 use crate::vector::{is_vector, without_negative_zeros};
 

@@ -1,12 +1,11 @@
 //! Corrections that give a statement PostgreSQL's result where DataFusion 54 gives another.
 //!
-//! A plan passes three stages:
+//! The binder has decided every type. [`internal`] provides the functions that it calls, and a plan
+//! then passes two stages:
 //!
-//! 1. [`typing`], right after lowering. It decides every result type, so a described
-//!    statement and an executed one agree. It also expands row comparisons.
-//! 2. [`guards`], after DataFusion's type coercion. It replaces casts, comparisons and aggregates
+//! 1. [`guards`], after DataFusion's type coercion. It replaces casts, comparisons and aggregates
 //!    whose evaluation is wrong.
-//! 3. [`optimizer`] and [`physical`], which keep DataFusion's unsound rewrites from firing.
+//! 2. [`optimizer`] and [`physical`], which keep DataFusion's unsound rewrites from firing.
 //!
 //! `tests/it/corrections.rs` runs one case per correction on plain DataFusion, and fails once that
 //! is right: the correction can then go.
@@ -28,60 +27,45 @@ mod aggregates;
 pub(crate) mod any_list;
 mod arithmetic;
 mod arrays;
-mod assignment;
 pub(crate) mod bytea;
 mod casts;
 pub(crate) mod checked_sum;
-mod comparability;
-mod counts;
 pub(crate) mod date_order;
-mod dialect;
 mod documents;
-mod float_text;
 mod floats;
 mod frames;
 mod function;
 mod guards;
+mod instants;
 pub(crate) mod integer_overflow;
+mod internal;
 mod join_constants;
 mod kernels;
 mod keys;
-mod library_calls;
-mod literals;
-mod numbers;
-mod operand;
 mod optimizer;
 mod outer_joins;
 mod physical;
 pub(crate) mod power_and_age;
-mod relations;
+mod printing;
 mod rewrite;
-mod rows;
 mod scalars;
 mod set_operations;
 mod simplifier;
 mod subqueries;
-mod times;
 mod truncation;
-mod typing;
-mod vectors;
 mod windows;
 mod zones;
 
-pub(crate) use arrays::any_of;
-pub(crate) use assignment::marker;
-pub(crate) use dialect::dialect_marker;
-pub(crate) use documents::document_key;
+pub(crate) use arrays::{remove_ids, without_ids};
 pub(crate) use frames::exclusion_marker;
 pub(crate) use guards::{GUARDS, guarded_filter};
+pub(crate) use instants::compared_time;
+pub(crate) use internal::internal_call;
 pub(crate) use kernels::with_kernels;
 pub(crate) use keys::{for_statistics, without_key};
-pub(crate) use literals::decimal_literal;
 pub(crate) use rewrite::{edit_expressions, edit_up, is_comparison};
-pub(crate) use subqueries::{internal_call, with_nullable_conditions};
-pub(crate) use times::compared_time;
-pub(crate) use times::provisional_date;
-pub(crate) use typing::{Typing, typed_expr, typed_plan};
+pub(crate) use subqueries::{nullable, with_nullable_conditions};
+pub(crate) use windows::adapt_frame;
 pub(crate) use zones::fix_instants;
 
 /// Turns off the optimizations that are unsound, and a check that fails on right plans.
@@ -96,10 +80,8 @@ pub(crate) fn configure(options: &mut ConfigOptions) {
     options.execution.skip_physical_aggregate_schema_check = true;
 }
 
-/// Adds the rules of the second and third stage to a session.
-pub(crate) fn with_rules(mut builder: SessionStateBuilder) -> SessionStateBuilder {
-    let planners = builder.expr_planners().get_or_insert_default();
-    planners.insert(0, Arc::new(arrays::LiteralOperands));
+/// Adds the rules of both stages to a session.
+pub(crate) fn with_rules(builder: SessionStateBuilder) -> SessionStateBuilder {
     builder
         .with_analyzer_rule(Arc::new(guards::Guards))
         .with_optimizer_rules(optimizer::rules())

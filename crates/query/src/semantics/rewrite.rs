@@ -71,14 +71,6 @@ pub(crate) fn edit_expressions(
     })
 }
 
-/// Returns the expressions that give the columns of a plan, and the plan that they read.
-pub(super) fn outputs(plan: &Arc<LogicalPlan>) -> (Vec<Expr>, Arc<LogicalPlan>) {
-    match plan.as_ref() {
-        LogicalPlan::Projection(top) => (top.expr.clone(), Arc::clone(&top.input)),
-        _ => (columns(plan), Arc::clone(plan)),
-    }
-}
-
 pub(super) fn columns(plan: &LogicalPlan) -> Vec<Expr> {
     plan.schema().columns().into_iter().map(Expr::Column).collect()
 }

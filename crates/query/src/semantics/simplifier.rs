@@ -21,8 +21,8 @@ use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 
 use super::casts::hide_from_far_date;
 use super::function::Function;
+use super::instants::{Instant, nanos_per_step};
 use super::rewrite::{edit_expressions, edit_up, is_comparison, replace, type_of};
-use super::times::{Instant, nanos_per_step};
 use crate::cancellation::check_cancelled;
 
 /// The years that a timestamp in nanoseconds holds whole.

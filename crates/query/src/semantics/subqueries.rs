@@ -1,4 +1,4 @@
-//! The functions that the binder calls, mostly for decorrelated subqueries: see [`Internal`].
+//! The functions that the binder calls for decorrelated subqueries.
 
 use std::sync::Arc;
 
@@ -15,39 +15,13 @@ use datafusion::arrow::row::{RowConverter, SortField};
 use datafusion::common::{DFSchema, exec_err};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::logical_expr::{Expr, ExprSchemable as _, lit};
-
-use alluvium_sql::Internal;
+use datafusion::logical_expr::{Expr, ExprSchemable as _};
 
 use super::function::Function;
-use super::rewrite::{replace, type_of};
-
-pub(crate) fn internal_call(function: Internal, mut args: Vec<Expr>, schema: &DFSchema) -> Expr {
-    match function {
-        Internal::OnlyRow => OnlyRow.call(args),
-        Internal::OrEmpty => OrEmpty.call(args),
-        Internal::Positions => Positions.call(args),
-        Internal::RowCount => RowCount.call(args),
-        Internal::DocumentKey { is_by_value } => super::document_key(args.remove(0), is_by_value),
-        Internal::Known(format) => match type_of(&args[0], schema) {
-            DataType::Null => args.remove(0),
-            data_type => crate::functions::json::mark(data_type, format).call(args),
-        },
-        // An argument without a type would make the key NULL.
-        Internal::RowKey => {
-            let typed = |arg: Expr| if type_of(&arg, schema).is_null() { lit(true) } else { arg };
-            RowKey.call(args.into_iter().map(typed).collect())
-        }
-    }
-}
 
 /// A scalar subquery without rows gives NULL, whatever its column allows.
-pub(super) fn make_nullable(subquery: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
-    let is_needed = !subquery.nullable(schema)?;
-    if is_needed {
-        replace(subquery, |value| Nullable.call(vec![value]));
-    }
-    Ok(is_needed)
+pub(crate) fn nullable(subquery: Expr, schema: &DFSchema) -> PlanResult<Expr> {
+    Ok(if subquery.nullable(schema)? { subquery } else { Nullable.call(vec![subquery]) })
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -70,7 +44,7 @@ impl Function for Nullable {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct OnlyRow;
+pub(super) struct OnlyRow;
 
 impl Function for OnlyRow {
     const NAME: &'static str = "only_row";
@@ -101,7 +75,7 @@ impl Function for OnlyRow {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct OrEmpty;
+pub(super) struct OrEmpty;
 
 impl Function for OrEmpty {
     const NAME: &'static str = "or_empty";
@@ -124,7 +98,7 @@ impl Function for OrEmpty {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct RowKey;
+pub(super) struct RowKey;
 
 impl Function for RowKey {
     const NAME: &'static str = "row_key";
@@ -140,7 +114,7 @@ impl Function for RowKey {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Positions;
+pub(super) struct Positions;
 
 impl Function for Positions {
     const NAME: &'static str = "positions";
@@ -163,7 +137,7 @@ impl Function for Positions {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct RowCount;
+pub(super) struct RowCount;
 
 impl Function for RowCount {
     const NAME: &'static str = "row_count";

@@ -26,8 +26,14 @@ use super::rewrite::{replace, type_of};
 use super::{frames, keys};
 use crate::vector::is_vector;
 
+/// Adapts the frame of a call, and its sort key, to what DataFusion's `RANGE` can do.
+pub(crate) fn adapt_frame(call: &mut WindowFunction, schema: &DFSchema) {
+    use_groups(call, schema);
+    refine_range_key(call, schema);
+}
+
 /// Gives a frame of peers the unit `GROUPS` where DataFusion has no `RANGE` for its sort key.
-pub(super) fn type_frame(call: &mut WindowFunction, schema: &DFSchema) -> bool {
+fn use_groups(call: &mut WindowFunction, schema: &DFSchema) {
     let (frame, keys) = (&mut call.params.window_frame, &call.params.order_by);
     let has_no_offset =
         |bound: &WindowFrameBound| bound.is_unbounded() || *bound == WindowFrameBound::CurrentRow;
@@ -44,12 +50,11 @@ pub(super) fn type_frame(call: &mut WindowFunction, schema: &DFSchema) -> bool {
         let (start, end) = (frame.start_bound.clone(), frame.end_bound.clone());
         *frame = WindowFrame::new_bounds(WindowFrameUnits::Groups, start, end);
     }
-    is_changed
 }
 
 /// Gives the sort key of a `RANGE` frame a type that holds its offsets, which DataFusion would
 /// round to the type of the key.
-pub(super) fn refine_range_key(call: &mut WindowFunction, schema: &DFSchema) -> bool {
+fn refine_range_key(call: &mut WindowFunction, schema: &DFSchema) {
     let (frame, keys) = (&call.params.window_frame, call.params.order_by.as_mut_slice());
     let offset = |bound: &WindowFrameBound| match bound {
         WindowFrameBound::Preceding(offset) | WindowFrameBound::Following(offset) => {
@@ -60,7 +65,7 @@ pub(super) fn refine_range_key(call: &mut WindowFunction, schema: &DFSchema) -> 
     let offsets: Vec<String> =
         [&frame.start_bound, &frame.end_bound].into_iter().filter_map(offset).collect();
     let ([key], WindowFrameUnits::Range, false) = (keys, frame.units, offsets.is_empty()) else {
-        return false;
+        return;
     };
     let places = offsets.iter().filter_map(|text| plain_decimal(text));
     let places = places.filter_map(|plain| Some(plain.split_once('.')?.1.len())).max().unwrap_or(0);
@@ -78,10 +83,9 @@ pub(super) fn refine_range_key(call: &mut WindowFunction, schema: &DFSchema) -> 
         DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) => {
             DataType::Timestamp(TimeUnit::Microsecond, zone)
         }
-        _ => return false,
+        _ => return,
     };
     replace(&mut key.expr, |key| datafusion::logical_expr::cast(key, to));
-    true
 }
 
 pub(super) fn guard(call: &mut WindowFunction, schema: &DFSchema) -> PlanResult<bool> {

@@ -168,28 +168,33 @@ impl Planner {
         if super::create_table::is_text_search(&altered.data_type) {
             return Ok(None);
         }
-        let (scope, new) = (within.0, alluvium_sql::declared_type(&altered.data_type));
-        let Field { name: column, data_type: to, .. } = self.field(altered, within).await?.0;
+        let (scope, new) =
+            (within.0, super::create_table::declared_type(&altered.data_type, within.0));
+        let Field { name: column, data_type: mut to, .. } = self.field(altered, within).await?.0;
         let old =
             catalog::declared_types(scope.sources.view.as_ref(), &Object::Dataset(dataset.key()))?
                 .remove(&column);
         if matches!(old.as_deref(), Some(TSQUERY | TSVECTOR)) {
             return Ok(None);
         }
-        let new = (old.is_some() || scope.mode.is_postgresql())
-            .then_some(new)
-            .transpose()
-            .map_err(|error| invalid(error.to_string()))?
-            .flatten();
+        let new =
+            (old.is_some() || scope.mode.is_postgresql()).then_some(new).transpose()?.flatten();
         let limit =
             |name: &Option<String>| name.as_deref().and_then(declared_length).unwrap_or(usize::MAX);
         let from = &dataset.schema.field(&column).expect("it is a column").data_type;
+        super::retype::keep_places(from, &mut to, new.as_deref());
         let is_same = from.to_string() == to.to_string();
         // A condition can have another result for a wider type.
         let is_checked = catalog::constraints(scope.sources.view.as_ref(), dataset.key())?
             .iter()
             .any(|it| matches!(it.kind, ConstraintKind::Check(_)) && it.columns.contains(&column));
-        if limit(&new) < limit(&old) || !(is_same || (from.widens_to(&to) && !is_checked)) {
+        // The elements that the column has may not be in that format.
+        let gains_format =
+            new != old && new.as_deref().and_then(alluvium_types::element_format).is_some();
+        if gains_format
+            || limit(&new) < limit(&old)
+            || !(is_same || (from.widens_to(&to) && !is_checked))
+        {
             return Ok(None);
         }
         if old.is_some() || new.is_some() {

@@ -30,17 +30,23 @@ pub(super) fn values(cells: &[&Cell], to: &DataType, mode: &SqlMode) -> Option<A
                 Cell::Number(text) => Some(text.as_str()),
                 _ => None,
             })?;
-            cast(&texts, to).ok()?
+            is_exact(&texts, to).then(|| cast(&texts, to))?.ok()?
         }
         Cell::Text(_, from) => {
             let texts: StringArray = collect(cells, |cell| match cell {
                 Cell::Text(text, own) if own == from => Some(text.as_str()),
                 _ => None,
             })?;
-            mode.assign(&(Arc::new(texts) as ArrayRef), from).ok()?
+            is_exact(&texts, to).then(|| mode.assign(&(Arc::new(texts) as ArrayRef), from))?.ok()?
         }
         Cell::Number(_) | Cell::Null => return None,
     })
+}
+
+/// Returns whether a column holds some numbers as they are. Otherwise, the write may need a warning.
+fn is_exact(texts: &StringArray, to: &DataType) -> bool {
+    use alluvium_rows::cast::{Loss, loss};
+    !matches!(to, DataType::Decimal128(38, places) if loss(texts, *places) != Loss::Nothing)
 }
 
 /// Collects the values that `read` finds, unless it finds none in a cell that is not NULL.

@@ -3,14 +3,19 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "few types and expressions have a size")]
 
 use alluvium_rows::cast::with_zone;
-use arrow::datatypes::{DataType, Schema, TimeUnit};
+use alluvium_sql::{DECLARED_TYPE, NUMERIC_SCALE, UNSIZED_NUMERIC};
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Schema, TimeUnit};
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::sqlparser::ast::ColumnDef;
 
 use super::describe::Planned;
 use crate::error::{Error, invalid};
+use crate::lower::result::type_modifier;
 use crate::mode::SqlMode;
+
+/// The most places that are stored of a decimal of 256 bits.
+const WIDE_SCALE: i8 = 16;
 
 /// `names` are those of the first columns.
 pub(super) fn columns(
@@ -22,50 +27,54 @@ pub(super) fn columns(
         return Err(invalid("the table has more column names than its query has columns"));
     }
     let fields = query.columns.fields().iter().enumerate().map(|(nth, field)| {
-        let data_type = match (field.data_type(), declared_type(&query.plan, nth)) {
-            (own, _) if !mode.is_postgresql() && mode.zone.is_none() => own.clone(),
-            (DataType::Decimal128(_, own), Some(DataType::Decimal128(precision, scale))) => {
-                DataType::Decimal128(precision, scale.max(*own))
+        let name = names.get(nth).map_or(field.name(), |it| &it.name.value);
+        let mut field = field.as_ref().clone().with_name(name);
+        let is_unsized = mode.is_postgresql() && type_modifier(&field).is_none();
+        let data_type = match field.data_type().clone() {
+            own if !mode.is_postgresql() && mode.zone.is_none() => own,
+            DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale)
+                if is_unsized =>
+            {
+                field.metadata_mut().insert(DECLARED_TYPE.to_owned(), UNSIZED_NUMERIC.to_owned());
+                unsized_numeric(precision, scale)
             }
-            (own, Some(_)) => own.clone(),
-            // The type of a computed value is as narrow as its literals, and PostgreSQL's has no size.
-            (DataType::Decimal128(_, scale), None) if mode.is_postgresql() => {
-                DataType::Decimal128(38, *scale)
+            own if is_declared(&query.plan, nth) => own,
+            DataType::Timestamp(_, zone) if mode.is_postgresql() => {
+                DataType::Timestamp(TimeUnit::Microsecond, zone.map(|_| "UTC".into()))
             }
-            (DataType::Decimal256(_, scale), None) if mode.is_postgresql() => {
-                DataType::Decimal128(38, *scale.min(&16))
-            }
-            (DataType::Timestamp(_, zone), None) if mode.is_postgresql() => {
-                DataType::Timestamp(TimeUnit::Microsecond, zone.as_ref().map(|_| "UTC".into()))
-            }
-            (own, None) => {
-                mode.zone_for(own).map_or_else(|| own.clone(), |_| with_zone(own, &"UTC".into()))
+            own => {
+                mode.zone_for(&own).map_or_else(|| own.clone(), |_| with_zone(&own, &"UTC".into()))
             }
         };
-        field
-            .as_ref()
-            .clone()
-            .with_data_type(data_type)
-            .with_name(names.get(nth).map_or(field.name(), |it| &it.name.value))
+        field.with_data_type(data_type)
     });
     Ok(Schema::new(Vec::from_iter(fields)))
 }
 
-/// Returns the type of a result column that is a cast, or a column of a table.
-fn declared_type(plan: &LogicalPlan, nth: usize) -> Option<DataType> {
+/// Returns the type that stores a computed decimal: with the places of a `numeric` column, as far as
+/// its integer digits leave room for them.
+fn unsized_numeric(precision: u8, scale: i8) -> DataType {
+    let free = i16::from(DECIMAL128_MAX_PRECISION) - i16::from(precision) + i16::from(scale);
+    let own = if DECIMAL128_MAX_PRECISION < precision { scale.min(WIDE_SCALE) } else { scale };
+    let places = i8::try_from(free).map_or(NUMERIC_SCALE, |free| free.min(NUMERIC_SCALE));
+    DataType::Decimal128(DECIMAL128_MAX_PRECISION, own.max(places))
+}
+
+/// Returns whether a result column is a cast, or a column of a table.
+fn is_declared(plan: &LogicalPlan, nth: usize) -> bool {
     let of_input = |column: &Column| {
-        plan.inputs()
-            .into_iter()
-            .find_map(|input| declared_type(input, input.schema().maybe_index_of_column(column)?))
+        let mut inputs = plan.inputs().into_iter();
+        inputs.any(|it| {
+            it.schema().maybe_index_of_column(column).is_some_and(|nth| is_declared(it, nth))
+        })
     };
     match plan {
-        LogicalPlan::TableScan(scan) if scan.table_name.table().contains('(') => None,
-        LogicalPlan::TableScan(_) => Some(plan.schema().field(nth).data_type().clone()),
+        LogicalPlan::TableScan(scan) => !scan.table_name.table().contains('('),
         LogicalPlan::Projection(list) => match list.expr[nth].clone().unalias() {
-            Expr::Cast(cast) => Some(cast.field.data_type().clone()),
-            other => of_input(other.try_as_col()?),
+            Expr::Cast(_) => true,
+            other => other.try_as_col().is_some_and(of_input),
         },
-        LogicalPlan::Union(_) => None,
+        LogicalPlan::Union(_) => false,
         _ => of_input(&plan.schema().qualified_field(nth).into()),
     }
 }

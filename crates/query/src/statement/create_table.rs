@@ -5,6 +5,7 @@ use crate::snapshot::uncommitted::BoundColumns;
 use alluvium_sql::markers::NOTHING;
 use alluvium_sql::syntax::normalized;
 use alluvium_types::Dialect;
+use alluvium_types::codec::IDENTITY_FORMAT;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{
@@ -102,9 +103,12 @@ impl Planner {
             let rows = scope.statement(*query);
             let planned = self.plan(&rows, scope, memory_bytes).await?;
             let columns = super::create_as::columns(&planned, &create.columns, &scope.mode)?;
-            let (schema, types) = (storable(&columns), declared_types(&columns).into_iter());
-            let properties =
-                types.map(|(name, it)| Property::DeclaredType(name, Some(it))).collect();
+            let (schema, mut properties) = (storable(&columns), Vec::new());
+            for (name, declared) in declared_types(&columns) {
+                if can_declare(&declared, scope)? {
+                    properties.push(Property::DeclaredType(name, Some(declared)));
+                }
+            }
             let table = NewTable { name, schema, key_columns: Vec::new(), if_absent };
             return Ok(TableDefinition {
                 rows: Some(rows),
@@ -285,6 +289,24 @@ pub(super) fn name_calls(query: &mut Query) {
     }
 }
 
+/// Returns whether the cluster can record a declared type. During an upgrade, a column does without.
+fn can_declare(declared: &str, scope: &QueryScope) -> Result<bool, Error> {
+    let needed = alluvium_types::declared_type_format(declared);
+    Ok(needed <= IDENTITY_FORMAT
+        || needed <= alluvium_state_machine::catalog::format(scope.sources.view.as_ref())?)
+}
+
+/// Returns what a table records of a type that Arrow lacks.
+pub(super) fn declared_type(
+    name: &datafusion::sql::sqlparser::ast::DataType,
+    scope: &QueryScope,
+) -> Result<Option<String>, Error> {
+    match alluvium_sql::declared_type(name).map_err(|it| invalid(it.to_string()))? {
+        Some(declared) if can_declare(&declared, scope)? => Ok(Some(declared)),
+        _ => Ok(None),
+    }
+}
+
 /// Returns the declared types, the defaults and `ENFORCED`, and refuses other options.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
 fn take_properties(
@@ -296,8 +318,7 @@ fn take_properties(
         let name = &column.name.value;
         check_vector(name, &column.data_type)?;
         if mode.is_postgresql() || is_text_search(&column.data_type) {
-            let declared = alluvium_sql::declared_type(&column.data_type)
-                .map_err(|it| invalid(it.to_string()))?;
+            let declared = declared_type(&column.data_type, scope)?;
             properties.extend(declared.map(|it| Property::DeclaredType(name.clone(), Some(it))));
         }
         for option in &mut column.options {

@@ -35,7 +35,12 @@ impl Described {
     /// The type of a parameter that is a UUID, which is bound as text. No column has this type.
     pub const UUID: DataType = DataType::LargeUtf8;
 
-    /// Returns the OID of a result column's type, if that is `"char"`, `oid[]`, `varchar` or `char`.
+    /// As [`Self::UUID`], for `jsonb`. Only the PostgreSQL dialect has such parameters.
+    pub const JSONB: DataType = DataType::Utf8View;
+    /// As [`Self::JSONB`], for `json`.
+    pub const JSON: DataType = DataType::BinaryView;
+
+    /// Returns the OID of a result column's type, if its Arrow type stands for another.
     #[must_use]
     pub fn type_oid(column: &Field) -> Option<u32> {
         lower::result::type_oid(column)
@@ -45,6 +50,13 @@ impl Described {
     #[must_use]
     pub fn type_modifier(column: &Field) -> Option<i32> {
         lower::result::type_modifier(column)
+    }
+
+    /// Returns whether a result column is a `numeric` without a size, or an array of them. Its text
+    /// has no trailing zeros.
+    #[must_use]
+    pub fn is_unsized(column: &Field) -> bool {
+        SqlType::of_field(column).is_unsized()
     }
 
     /// Returns whether a parameter of this type is an `oid[]`.
@@ -57,8 +69,12 @@ impl Described {
 fn parameter_type(sql_type: &SqlType) -> DataType {
     match sql_type {
         SqlType::Array(element) => DataType::new_list(parameter_type(element), true),
-        _ if sql_type.format() == Some(TextFormat::Uuid) => Described::UUID,
-        _ => sql_type.data_type(),
+        _ => match sql_type.format() {
+            Some(TextFormat::Uuid) => Described::UUID,
+            Some(TextFormat::Json) => Described::JSON,
+            Some(TextFormat::Jsonb) => Described::JSONB,
+            None => sql_type.data_type(),
+        },
     }
 }
 
@@ -158,8 +174,8 @@ impl Planner {
             Input::Bound(query) => (query.with_empty_tables(scope), query.lock_columns()),
             Input::Tree(_) => (Arc::clone(scope), 0),
         };
-        let (lowered, typing, _) = Box::pin(self.lowered(input, &scope, memory_bytes)).await?;
-        let all = result_columns(&lowered, &typing);
+        let (lowered, _) = Box::pin(self.lowered(input, &scope, memory_bytes)).await?;
+        let all = result_columns(&lowered, scope.mode.dialect);
         let shown = all.fields()[..all.fields().len() - hidden].to_vec();
         Ok(Planned {
             columns: Schema::new_with_metadata(shown, all.metadata().clone()).into(),
@@ -169,7 +185,7 @@ impl Planner {
     }
 }
 
-/// A plan before typing, and the columns of its result.
+/// A plan, and the columns of its result.
 pub(crate) struct Planned {
     pub(crate) plan: LogicalPlan,
     pub(super) columns: SchemaRef,

@@ -190,7 +190,11 @@ impl Planner {
             let Retype { to, using, .. } = retype;
             check_text_search(old.declared_types.get(&column), &to)?;
             let altered = ColumnDef { name: exact(&column), data_type: to, options: Vec::new() };
-            let (field, own) = self.field(altered, within).await?;
+            let declared = super::create_table::declared_type(&altered.data_type, scope)?
+                .filter(|_| scope.mode.is_postgresql());
+            let (mut field, own) = self.field(altered, within).await?;
+            let old_field = table.schema.field(&column).expect("it is a column");
+            keep_places(&old_field.data_type, &mut field.data_type, declared.as_deref());
             let new = arrow_field(&field);
             properties.extend(own);
             let from = table.arrow.field_with_name(&column).expect("it is a column");
@@ -214,6 +218,20 @@ impl Planner {
         let rows = (!values.is_empty()).then(|| scope.statement(converted(table, &values)));
         let (table, change) = (table.name().to_owned(), changes.remove(0));
         Ok(DdlAction::Reshape(Reshaping { table, change, further: changes, rows, properties }))
+    }
+}
+
+/// Has a column that loses its size keep all the places that it has.
+pub(super) fn keep_places(
+    from: &alluvium_types::DataType,
+    to: &mut alluvium_types::DataType,
+    declared: Option<&str>,
+) {
+    use alluvium_types::DataType::Decimal128;
+    if let (Decimal128(_, had), Decimal128(_, places), Some(alluvium_sql::UNSIZED_NUMERIC)) =
+        (from, to, declared)
+    {
+        *places = *had.max(places);
     }
 }
 

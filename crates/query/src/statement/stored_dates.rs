@@ -23,7 +23,6 @@ use crate::lower;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::semantics::date_order::TypedLiterals;
-use crate::semantics::typed_plan;
 use crate::snapshot::DatasetAt;
 use crate::sql::Statement;
 use alluvium_sql::parser::{Fragment, compose};
@@ -44,7 +43,7 @@ impl Planner {
         }
         let query = scope.statement(view.clone());
         let scope = Arc::new(QueryScope { bound: Arc::default(), ..QueryScope::clone(scope) });
-        let names = self.resolve(&query, &scope)?.2;
+        let names = self.resolve(&query, &scope)?.1;
         Box::pin(self.bind_views(&Vec::from_iter(names.tables()), &scope, PLANNING_BYTES)).await?;
         let literals = self.typed_literals(&query, &scope)?;
         each_string(view, &mut |text| literals.rewrite(text))
@@ -73,10 +72,9 @@ impl Planner {
         query: &Statement,
         scope: &Arc<QueryScope>,
     ) -> Result<TypedLiterals, Error> {
-        let (statement, typing, _) = self.resolve(query, scope)?;
+        let (statement, _) = self.resolve(query, scope)?;
         lower::statement(&statement, &self.state(scope, PLANNING_BYTES)?)
-            .and_then(|it| typed_plan(it.plan, &typing))
-            .and_then(|plan| TypedLiterals::of(&plan, scope.mode.style.date_order))
+            .and_then(|it| TypedLiterals::of(&it.plan, scope.mode.style.date_order))
             .map_err(|error| from_datafusion(error, &scope.stats, PLANNING_BYTES))
     }
 }

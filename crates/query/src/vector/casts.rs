@@ -6,7 +6,6 @@ use datafusion::arrow::array::{Array, ArrayRef, AsArray as _, ListArray, StringA
 use datafusion::arrow::compute::cast as arrow_cast;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::error::ArrowError;
-use datafusion::logical_expr::Expr;
 
 use alluvium_rows::vector::{self, Fault};
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
@@ -18,17 +17,6 @@ use super::types::{any_type, dimensions, is_vector, type_name};
 pub(crate) fn is_cast(from: &DataType, to: &DataType) -> bool {
     let is_array = matches!(to, DataType::List(element) if is_vector(element.data_type()));
     is_vector(from) || is_vector(to) || is_array
-}
-
-/// Returns `vector(n)` if a value can become a vector of only `n` dimensions, else `vector`.
-pub(crate) fn narrowest_type(value: &Expr, data_type: &DataType) -> DataType {
-    let length = match value {
-        _ if is_vector(data_type) => return data_type.clone(),
-        Expr::Literal(text, _) => text.try_as_str().flatten().map(|it| it.split(',').count()),
-        Expr::ScalarFunction(call) if call.name() == "make_array" => Some(call.args.len()),
-        _ => None,
-    };
-    length.and_then(|length| checked_length(length).ok()).map_or_else(any_type, vector::data_type)
 }
 
 fn checked_length(length: usize) -> Result<u16, Fault> {

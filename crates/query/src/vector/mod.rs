@@ -24,14 +24,14 @@ mod operators;
 pub(crate) mod types;
 
 pub use alluvium_rows::vector::format;
-pub(crate) use casts::{cast, is_cast, narrowest_type};
+pub(crate) use casts::{cast, is_cast};
 pub use column::Vectors;
 pub(crate) use column::without_negative_zeros;
 pub(crate) use distance_to::{QueryVector, VectorParameters, as_distance};
 pub use functions::distance;
 pub(crate) use functions::{distance_call, takes_vectors};
+pub(crate) use types::dimensions;
 pub use types::{ARRAY_OID, OID, is_vector};
-pub(crate) use types::{any_type, dimensions};
 
 /// Adds the type, its operators, functions and aggregates to a session.
 ///

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray as _, StringArray};
-use arrow::datatypes::{DataType, Decimal128Type, Float32Type, Float64Type};
+use arrow::array::{Array, ArrayRef, AsArray as _, ListArray, StringArray};
+use arrow::datatypes::{DataType, Decimal128Type, Field, Float32Type, Float64Type};
 use arrow::error::ArrowError;
 
 use super::{out_of_range, strict};
@@ -46,19 +46,79 @@ pub fn plain_decimal(text: &str) -> Option<String> {
     Some(format!("{sign}{}{point}{fraction}", whole.unwrap_or("0")))
 }
 
+/// Returns the text of a decimal without the zeros at the end of its fraction.
+#[must_use]
+pub fn without_padding(text: &str) -> &str {
+    if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }
+}
+
+/// Returns the text of each decimal, also within lists, without the zeros at the end of its fraction.
+///
+/// # Errors
+/// If the values have no text.
+pub fn unpadded(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    if let Some(lists) = values.as_list_opt::<i32>() {
+        let (_, offsets, elements, nulls) = lists.clone().into_parts();
+        let texts = unpadded(&elements)?;
+        let field = Field::new_list_field(texts.data_type().clone(), true);
+        return Ok(Arc::new(ListArray::new(field.into(), offsets, texts, nulls)));
+    }
+    let texts = strict(values, &DataType::Utf8)?;
+    let texts = texts.as_string::<i32>().iter().map(|it| it.map(without_padding));
+    Ok(Arc::new(texts.collect::<StringArray>()))
+}
+
+/// What numbers lose when they are rounded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Loss {
+    /// All are exact.
+    Nothing,
+    /// Some have more places.
+    Digits,
+    /// Some become zero.
+    Zero,
+}
+
+/// Returns the most that any of some numbers, or of their texts, loses when it is rounded to `places`.
+#[must_use]
+pub fn loss(values: &dyn Array, places: i8) -> Loss {
+    let from = values.data_type();
+    let texts = match from {
+        DataType::Float32 | DataType::Float64 => {
+            significant_digits(values).ok().map(|it| Arc::new(it) as _)
+        }
+        _ if from.is_string() || places < scale_of(from) => strict(values, &DataType::Utf8).ok(),
+        _ => None,
+    };
+    let places = usize::try_from(places).unwrap_or(0);
+    let of_text = |text: &str| {
+        let plain =
+            (places < text.len() || text.contains(['e', 'E'])).then(|| plain_decimal(text))??;
+        let (whole, fraction) = without_padding(&plain).split_once('.')?;
+        let (kept, rest) = fraction.split_at_checked(places).filter(|it| !it.1.is_empty())?;
+        let is_zero = [whole, kept].concat().trim_matches(['-', '0']).is_empty() && rest < "5";
+        Some(if is_zero { Loss::Zero } else { Loss::Digits })
+    };
+    let texts = texts.iter().flat_map(|it: &ArrayRef| it.as_string::<i32>()).flatten();
+    texts.filter_map(of_text).max().unwrap_or(Loss::Nothing)
+}
+
 /// Rounds half to even.
 pub(super) fn float_to_integer(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
     let doubles = strict(values, &DataType::Float64)?;
     strict(&doubles.as_primitive::<Float64Type>().unary::<_, Float64Type>(f64::round_ties_even), to)
 }
 
-/// Keeps the 15 digits that every double holds, or the 6 of a real. The rest is binary noise.
 pub(super) fn float_to_decimal(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
-    let fraction_digits = if *values.data_type() == DataType::Float32 { 5 } else { 14 };
-    let doubles = strict(values, &DataType::Float64)?;
+    text_to_decimal(&significant_digits(values)?, to)
+}
+
+/// Keeps the 15 digits that every double holds, or the 6 of a real. The rest is binary noise.
+fn significant_digits(floats: &dyn Array) -> Result<StringArray, ArrowError> {
+    let fraction_digits = if *floats.data_type() == DataType::Float32 { 5 } else { 14 };
+    let doubles = strict(floats, &DataType::Float64)?;
     let texts = doubles.as_primitive::<Float64Type>().iter();
-    let texts = texts.map(|value| value.map(|value| format!("{value:.fraction_digits$e}")));
-    text_to_decimal(&texts.collect(), to)
+    Ok(texts.map(|value| value.map(|value| format!("{value:.fraction_digits$e}"))).collect())
 }
 
 /// Rounds half away from zero.

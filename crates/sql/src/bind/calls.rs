@@ -288,6 +288,7 @@ impl Binder<'_> {
                 )])?;
                 self.set_call(name, args)?
             }
+            (super::IN_DIALECT | crate::ASSIGN, _) => Kind::Call(Box::new(call)).of(args),
             (name, _) => {
                 call.is_volatile = self.catalog.function(name)? == FunctionKind::Volatile;
                 self.on_catalog_types(Kind::Call(Box::new(call)).of(args))

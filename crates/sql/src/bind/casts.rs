@@ -1,6 +1,6 @@
 //! Explicit casts.
 
-use crate::types::{UNSIZED_NUMERIC, declared_type};
+use crate::types::declared_type;
 use alluvium_types::declared_length;
 use std::sync::Arc;
 
@@ -103,10 +103,9 @@ impl Binder<'_> {
             }
             // The field is named after a type that Arrow lacks, or after a size that was written.
             let written = match name {
-                Name::Numeric(ExactNumberInfo::None) | Name::Decimal(ExactNumberInfo::None) => {
-                    Some(UNSIZED_NUMERIC.to_owned())
-                }
-                Name::Numeric(_) | Name::Decimal(_) if value.as_parameter().is_none() => {
+                Name::Numeric(_) | Name::Decimal(_)
+                    if declared.is_none() && value.as_parameter().is_none() =>
+                {
                     Some(name.to_string())
                 }
                 _ => declared,

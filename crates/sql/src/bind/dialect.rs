@@ -83,24 +83,6 @@ impl Binder<'_> {
         })
     }
 
-    /// Casts the computed bounds of a series to their types, by which its function is chosen.
-    pub(super) fn type_bounds(&self, function: &str, args: &mut [Expr]) {
-        if function != "generate_series" || !self.is_postgresql() {
-            return;
-        }
-        let is_computed =
-            |it: &&mut Expr| !it.args.is_empty() && !matches!(it.kind, Kind::Cast { .. });
-        for bound in args.iter_mut().take(2).filter(is_computed) {
-            match self.type_of(bound) {
-                SqlType::Plain(to @ DataType::Timestamp(..)) => *bound = bound.take().cast(to),
-                SqlType::Plain(DataType::Decimal128(_, scale)) => {
-                    *bound = bound.take().cast(DataType::Decimal128(38, scale));
-                }
-                _ => {}
-            }
-        }
-    }
-
     /// Binds `extract`, which is a `numeric` in PostgreSQL.
     pub(super) fn extract(&self, field: &str, source: Expr) -> Expr {
         let is_date = self.type_of(&source) == SqlType::Plain(DataType::Date32);
@@ -116,11 +98,18 @@ impl Binder<'_> {
         part.cast(DataType::Utf8).cast(DataType::Decimal128(22, places))
     }
 
-    /// Makes a `numeric` of the first term of a recursive query wide enough for those of the step.
+    /// Makes a value of the first term of a recursive query wide enough for those of the step.
     pub(super) fn widen_for_step(&self, first: &mut Expr, step: &Expr) {
         let types = [&*first, step].map(|it| self.type_of(it).data_type());
         let scale = match types {
+            [DataType::Timestamp(own, zone), DataType::Timestamp(other, _)] if own < other => {
+                let unit = own.max(other.min(TimeUnit::Microsecond));
+                return *first = first.take().cast(DataType::Timestamp(unit, zone));
+            }
             _ if !self.is_postgresql() => return,
+            [DataType::Null, DataType::Utf8] if *first == Expr::NULL => {
+                return *first = first.take().cast(DataType::Utf8);
+            }
             [DataType::Decimal128(_, own), DataType::Decimal128(_, other)]
                 if other <= own && !step.any(&mut |it| matches!(it.kind, Kind::Case { .. })) =>
             {

@@ -43,7 +43,10 @@ impl Binder<'_> {
 
     fn node(&mut self, expr: &Syntax) -> Result<Expr> {
         match expr {
-            Syntax::Value(value) => literals::value(&value.value, self.options.dialect),
+            Syntax::Value(value) => {
+                self.note_literal(&value.value)?;
+                literals::value(&value.value, self.options.dialect)
+            }
             Syntax::Interval(interval) => self.interval(interval),
             Syntax::Identifier(name) => self.identifier(std::slice::from_ref(name)),
             Syntax::CompoundIdentifier(parts) => self.identifier(parts),
@@ -98,6 +101,9 @@ impl Binder<'_> {
             .then(|| literals::negative(operand, self.options.dialect))
             .flatten()
         {
+            if let Syntax::Value(value) = operand {
+                self.note_literal(&value.value)?;
+            }
             return Ok(literal);
         }
         let value = self.expr(operand)?;
@@ -204,7 +210,8 @@ impl Binder<'_> {
             }
             _ => return self.special_call(expr),
         };
-        let bound = kind.of(self.exprs(operands)?);
+        let mut bound = kind.of(self.exprs(operands)?);
+        self.read_listed_reals(&mut bound);
         Ok(self.on_text_search(bound))
     }
 
@@ -271,7 +278,7 @@ impl Binder<'_> {
             return unsupported("AT TIME ZONE with a computed zone; use timezone(zone, value)");
         };
         // A type that names UTC is computed in the session's zone.
-        let zone = if self.options.has_zone && matches!(zone, "UTC" | "+00:00") {
+        let zone = if self.options.zone.is_some() && matches!(zone, "UTC" | "+00:00") {
             "Etc/UTC"
         } else {
             zone

@@ -1,5 +1,6 @@
 //! Joins, and the columns that `USING` merges.
 
+use alluvium_functions::Type;
 use sqlparser::ast::{self, JoinConstraint, JoinOperator};
 
 use super::from::Source;
@@ -182,11 +183,20 @@ impl Binder<'_> {
         let mut computed = Vec::new();
         for (nth, pair) in pairs.iter().enumerate() {
             let mut merged = pair[usize::from(join.is_swapped)];
-            if join.kind == JoinKind::Full {
+            let [one, other] = pair.map(|id| self.columns[id].sql_type.data_type());
+            let is_mixed = self.is_postgresql()
+                && ((one.is_numeric() && other.is_numeric())
+                    || (one.is_temporal() && other.is_temporal()))
+                && Type::of(&one, None) != Type::of(&other, None);
+            if join.kind == JoinKind::Full || is_mixed {
+                let mut sides = pair.map(Expr::from);
+                sides.rotate_left(usize::from(join.is_swapped && join.kind != JoinKind::Full));
+                let value = Expr::call("coalesce", sides);
                 merged = self.columns.like(merged);
+                self.columns[merged].sql_type = self.type_of(&value);
                 self.columns[merged].qualifier.clear();
                 self.columns[merged].has_size = false;
-                computed.push((merged, Expr::call("coalesce", pair.map(Expr::from))));
+                computed.push((merged, value));
             }
             scope.columns.retain(|id| !pair.contains(id));
             scope.columns.insert(nth, merged);

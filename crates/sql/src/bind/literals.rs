@@ -8,7 +8,9 @@ use arrow::compute::kernels::cast_utils::{
 use arrow::datatypes::DataType;
 use sqlparser::ast::{self, Value};
 
-use crate::error::{Result, invalid, unsupported};
+use super::Binder;
+use crate::decimal::Decimal;
+use crate::error::{Result, invalid, malformed, unsupported};
 use crate::expr::{Expr, Kind, Literal};
 use crate::types::INTERVAL;
 
@@ -56,13 +58,27 @@ fn number(text: &str) -> Result<Expr> {
     }
 }
 
-/// Returns the value of a numeric literal that is bound as a double.
-#[must_use]
-pub fn double_of(text: &str) -> Option<f64> {
-    if let Kind::Literal(Literal::Double(double)) = number(text).ok()?.kind {
-        Some(double)
-    } else {
-        None
+impl Binder<'_> {
+    /// Records what typing needs to know of a literal: the digits of a double, or a parameter.
+    pub(super) fn note_literal(&mut self, written: &Value) -> Result<()> {
+        let text = match written {
+            Value::Number(text, _) => text,
+            Value::Placeholder(_) => {
+                self.columns.note_parameter();
+                return Ok(());
+            }
+            _ => return Ok(()),
+        };
+        let Kind::Literal(Literal::Double(double)) = number(text)?.kind else { return Ok(()) };
+        let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+        let is_zero = mantissa.bytes().all(|digit| matches!(digit, b'0' | b'.'));
+        if double.is_infinite() || (double == 0.0 && !is_zero) {
+            return malformed(format!("{text:?} is out of range for type double precision"));
+        }
+        if let Some(decimal) = Decimal::parse(text) {
+            self.columns.add_exact_value(double, decimal);
+        }
+        Ok(())
     }
 }
 

@@ -12,6 +12,7 @@ use super::set_functions::has_set;
 use crate::error::{Error, Result, invalid, refuse};
 use crate::expr::{Expr, Kind, SortKey};
 use crate::rel::{Computed, Op, Rel};
+use crate::sql_type::SqlType;
 
 /// The rows so far, and the clauses that are still to be applied to them.
 pub(super) struct Block {
@@ -170,12 +171,45 @@ impl Binder<'_> {
             self.distinct(&mut block)?;
         }
         block.order.retain(|(key, _)| !matches!(key.kind, Kind::Literal(_)));
+        let numbered = Self::take_numbered(&mut block);
         if !block.order.is_empty() || !block.distinct_on.is_empty() {
             // Computing a subquery later would undo the order.
             self.compute_results(&mut block);
         }
+        self.add_in_order(&mut block, numbered);
         self.distinct_on(&mut block);
         Ok(Output { rel: block.rel, items: block.items, order: block.order, is_sorted: false })
+    }
+
+    /// Takes the items that draw from a sequence, if the rows have an order without them.
+    fn take_numbered(block: &mut Block) -> Vec<(usize, Expr)> {
+        let is_ordered =
+            !block.order.is_empty() && !block.is_distinct && block.distinct_on.is_empty();
+        let items = block.items.iter_mut().map(|it| &mut it.expr).enumerate();
+        let numbered = items.filter(|(_, value)| {
+            is_ordered
+                && value.any(&mut |it| it.function() == "nextval")
+                && block.order.iter().all(|key| key.0 != **value)
+        });
+        numbered.map(|(nth, value)| (nth, value.take())).collect()
+    }
+
+    /// Computes some items in the order of the result. They read the number of their row, so that an
+    /// engine cannot move them below the sort.
+    fn add_in_order(&mut self, block: &mut Block, items: Vec<(usize, Expr)>) {
+        if items.is_empty() {
+            return;
+        }
+        let (number, mut list) = (self.columns.add("number", SqlType::Count, 0), Vec::new());
+        let ranking = Expr::ranking("row_number", Vec::new(), &block.order);
+        block.rel.add(Op::Window, vec![(number, ranking)]);
+        for (nth, value) in items {
+            let is_numbered =
+                Expr::from(number).binary(ast::BinaryOperator::NotEq, Expr::integer(0));
+            block.items[nth].expr = Expr::case([is_numbered, value]);
+            self.compute_apart(&mut block.items[nth].expr, &mut list);
+        }
+        block.rel.add(Op::Extend, list);
     }
 
     fn distinct_on(&mut self, block: &mut Block) {

@@ -5,7 +5,6 @@ use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
 
 use super::arrays::as_array;
 use super::names::written_name;
-use super::writes::keep_exact;
 use super::{Binder, parts_of};
 use crate::columns::{ColumnId, ColumnSet};
 use crate::error::{Error, Result, invalid, refuse, unsupported};
@@ -88,7 +87,7 @@ impl Binder<'_> {
             }
             match assigned.get(items.len()) {
                 Some(column) if column.data_type().is_nested() => as_array(&mut item.expr),
-                Some(column) => keep_exact(&mut item.expr, column),
+                Some(column) => self.keep_exact(&mut item.expr, column),
                 None => {}
             }
             items.push(Item { position: Some(position), ..item });

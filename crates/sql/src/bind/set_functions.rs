@@ -93,7 +93,6 @@ impl Binder<'_> {
     /// Binds a call in an expression.
     pub(super) fn set_call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         self.flatten_for(name, &mut args);
-        self.type_bounds(name, &mut args);
         let clause = self.level().clause;
         args.iter().try_for_each(|arg| self.copies.count_expr(arg))?;
         match (name, clause.allows_sets) {
@@ -184,21 +183,21 @@ impl Binder<'_> {
     }
 
     fn table_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Source>> {
-        if !args.iter().all(Expr::is_constant) {
+        if !args.iter().all(Expr::is_constant) || !self.catalog.has_table_function(name) {
             return Ok(None);
         }
-        Ok(self.catalog.table_function(name, args)?.map(|table| self.scan(&table)))
+        let Some(args) = self.coercion().arguments(name, args)? else { return Ok(None) };
+        Ok(self.catalog.table_function(name, &args)?.map(|table| self.scan(&table)))
     }
 
     /// Binds a call in `FROM`.
     pub(super) fn function_rows(
         &mut self,
         name: &str,
-        mut args: Vec<Expr>,
+        args: Vec<Expr>,
         has_ordinality: bool,
         alias: Option<&ast::TableAlias>,
     ) -> Result<Source> {
-        self.type_bounds(name, &mut args);
         let table = alias.map_or(name, |it| &it.name.value);
         let streamed = if has_ordinality { None } else { self.table_function(name, &args)? };
         let (is_streamed, to) = (streamed.is_some(), self.series_cast(name, &args));

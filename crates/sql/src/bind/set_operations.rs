@@ -12,7 +12,6 @@ use super::untyped::{Role, SAMPLES_MAX};
 use crate::error::{Result, invalid, refuse};
 use crate::expr::{Expr, Kind};
 use crate::rel::{Op, Rel};
-use crate::sql_type::SqlType;
 
 pub(super) fn is_by_name(quantifier: SetQuantifier) -> bool {
     matches!(
@@ -82,8 +81,10 @@ impl Binder<'_> {
         Ok(self.output_of(match op {
             SetOperator::Union if is_all => Op::UnionAll.over(inputs),
             SetOperator::Union => Op::Distinct.over([Op::UnionAll.over(inputs)]),
-            SetOperator::Intersect => Op::Intersect { is_all }.over(inputs),
-            SetOperator::Except | SetOperator::Minus => Op::Except { is_all }.over(inputs),
+            SetOperator::Intersect => Op::Intersect { is_all, keys: Vec::new() }.over(inputs),
+            SetOperator::Except | SetOperator::Minus => {
+                Op::Except { is_all, keys: Vec::new() }.over(inputs)
+            }
         }))
     }
 
@@ -135,7 +136,7 @@ impl Binder<'_> {
             // A list may be long, and is mostly of one type. A kind of text must hold for all.
             self.columns[id].sql_type =
                 match self.types().common(&cells[..cells.len().min(SAMPLES_MAX)]) {
-                    plain @ SqlType::Plain(_) => plain,
+                    plain if plain.is(|_| true) => plain,
                     _ => self.types().common(&cells),
                 };
             columns.push(id);

@@ -1,14 +1,19 @@
 //! String literals take the type of the values that they are compared with, or are an alternative to.
 //!
-//! Dates and times, and numbers in a comparison, are left to the engine, which knows their exact types.
+//! This is what the name of a result column may show. Typing reads the other strings.
 
+use alluvium_rows::cast::ArrayLiteral;
 use alluvium_rows::formatted::canonical_text;
 use alluvium_types::TextFormat;
-use arrow::datatypes::{DataType, IntervalUnit};
+use arrow::datatypes::{DataType, TimeUnit};
 use sqlparser::ast::{self, BinaryOperator};
 
 use super::{Binder, Reading};
+use crate::decimal::Decimal;
 use crate::expr::{Expr, Kind, Literal};
+use crate::sql_type::SqlType;
+use crate::types::INTERVAL;
+use crate::typing::{function_of, is_arithmetic, is_bitwise};
 
 /// How many typed values decide. A list may be long, and is mostly of one type.
 pub(super) const SAMPLES_MAX: usize = 8;
@@ -18,6 +23,15 @@ pub(super) enum Role {
     Compared,
     /// Any of the values may be the result.
     Alternative,
+}
+
+/// Returns the type of an array literal beside an array. Decimals keep all their places.
+fn array_type(text: &str, other: DataType) -> DataType {
+    let DataType::List(element) = &other else { return other };
+    let DataType::Decimal128(_, scale) = *element.data_type() else { return other };
+    let elements = ArrayLiteral::parse(text).into_iter().flat_map(|it| it.elements).flatten();
+    let places = elements.filter_map(|it| Some(Decimal::parse(&it)?.scale.cast_signed())).max();
+    DataType::new_list(DataType::Decimal128(38, places.unwrap_or(0).max(scale)), true)
 }
 
 impl Binder<'_> {
@@ -35,8 +49,15 @@ impl Binder<'_> {
             | Kind::IsDistinct { .. }
             | Kind::Between { .. }
             | Kind::InList { .. } => self.unify(args.iter_mut().collect(), Role::Compared),
-            Kind::Binary(BinaryOperator::StringConcat) => {
-                self.unify_json(&mut Vec::from_iter(args))
+            Kind::Binary(op) => {
+                if *op == BinaryOperator::StringConcat {
+                    self.unify_json(&mut Vec::from_iter(&mut *args));
+                }
+                for (own, other) in [(0, 1), (1, 0)] {
+                    if let Some(typed) = self.beside(&args[own], op, &args[other]) {
+                        args[own] = typed;
+                    }
+                }
             }
             Kind::Call(call) | Kind::Window(call) => {
                 let values = match (
@@ -52,6 +73,50 @@ impl Binder<'_> {
                 self.unify(values, Role::Alternative);
             }
             _ => {}
+        }
+    }
+
+    /// Returns a string in the type that an operator and its other operand require.
+    fn beside(&self, operand: &Expr, op: &BinaryOperator, other: &Expr) -> Option<Expr> {
+        let (text, own) = (operand.as_text()?, self.type_of(other));
+        let to = match own.data_type() {
+            to if 0 < own.depth() && text.trim_start().starts_with('{') => array_type(text, to),
+            _ if !(is_arithmetic(op) || is_bitwise(op)) || !own.is(DataType::is_primitive) => {
+                return None;
+            }
+            _ if function_of(op, [&own, &SqlType::TEXT]).is_some() => return None,
+            DataType::Duration(_) => INTERVAL,
+            to if *op == BinaryOperator::Plus && to.is_temporal() && to != DataType::Date32 => {
+                INTERVAL
+            }
+            DataType::Timestamp(_, zone) => DataType::Timestamp(TimeUnit::Nanosecond, zone),
+            to if to.is_decimal()
+                && let Some(decimal) = Decimal::parse(text) =>
+            {
+                return Some(decimal.literal().into());
+            }
+            to => to,
+        };
+        Some(operand.clone().cast(to))
+    }
+
+    /// In the PostgreSQL dialect, the constants of `IN` with a real are reals, unless there is one.
+    pub(super) fn read_listed_reals(&self, test: &mut Expr) {
+        let (Kind::InList { .. }, [value, list @ ..]) = (&test.kind, &mut test.args[..]) else {
+            return;
+        };
+        let is_number = |it: &Expr| {
+            matches!(
+                it.kind,
+                Kind::Literal(Literal::Decimal { .. } | Literal::Int(_) | Literal::Null)
+            )
+        };
+        if self.is_postgresql()
+            && 1 < list.len()
+            && list.iter().all(is_number)
+            && self.type_of(value) == SqlType::Plain(DataType::Float32)
+        {
+            list.iter_mut().for_each(|it| *it = it.take().cast(DataType::Float32));
         }
     }
 
@@ -117,10 +182,8 @@ impl Binder<'_> {
     fn read_as(&self, text: &str, to: &DataType, role: Role) -> Option<Expr> {
         let to = match to {
             DataType::Binary | DataType::Boolean => to.clone(),
-            DataType::Duration(_) | DataType::Interval(_) => {
-                DataType::Interval(IntervalUnit::MonthDayNano)
-            }
-            DataType::List(_) if text.trim_start().starts_with('{') => to.clone(),
+            DataType::Duration(_) | DataType::Interval(_) => INTERVAL,
+            DataType::List(_) if text.trim_start().starts_with('{') => array_type(text, to.clone()),
             _ if role == Role::Alternative && to.is_numeric() => {
                 return self.number_as(text.trim(), to);
             }

@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 use alluvium_types::LockMode;
 use sqlparser::ast::{self, SetExpr};
 
-pub(super) use self::assignments::keep_exact;
 pub use self::assignments::{ASSIGN, keeps_digits};
 pub use self::target::column_named;
 use super::query::Output;
@@ -56,7 +55,7 @@ pub fn bind_write(
 ) -> Result<BoundStatement> {
     let mut bind = |stores_all| {
         let write = Context { options: Some(write), ..Context::default() };
-        let mut binder = Binder { write, ..Binder::new(catalog, options) };
+        let mut binder = Binder { write, ..Binder::new(catalog, options.clone()) };
         let (steps, last) = binder.statement(statement, stores_all)?;
         Ok(BoundStatement { columns: binder.columns, steps, last })
     };

@@ -92,7 +92,7 @@ impl Decorrelator<'_> {
 }
 
 /// Overflow is ignored: most aggregates could cause it.
-pub(super) fn may_fail(expr: &Expr) -> bool {
+pub(crate) fn may_fail(expr: &Expr) -> bool {
     expr.any(&mut |part| match &part.kind {
         Kind::Cast { .. } | Kind::Format { .. } | Kind::Call(_) | Kind::Internal(_) => {
             !part.is_constant()

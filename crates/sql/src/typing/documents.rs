@@ -1,82 +1,102 @@
-//! Has `jsonb` values compared, sorted and grouped by their keys: see [`Internal::DocumentKey`].
+//! What depends on `uuid`, `json` and `jsonb`, which an engine sees as text.
+//!
+//! `jsonb` values are compared, sorted and grouped by their keys: see [`Internal::DocumentKey`].
 
-use alluvium_types::{Dialect, TextFormat};
-use sqlparser::ast::BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq, Spaceship};
+use alluvium_rows::formatted::canonical_text;
+use alluvium_types::TextFormat;
+use arrow::datatypes::DataType;
 
-use super::coercion::{Coercion, wrap};
-use super::operators::are_documents;
-use super::string_of;
+use super::value::Value;
+use super::{Coercion, Types};
 use crate::columns::ColumnId;
-use crate::expr::{Expr, Internal, Kind};
+use crate::expr::{Call, Expr, Internal, Kind};
 use crate::rel::{Aggregate, Op, Rel};
 use crate::sql_type::SqlType;
 
-impl Coercion<'_> {
-    /// Replaces the documents that an expression compares.
-    pub(super) fn key_documents(&self, expr: &mut Expr, operands: &[SqlType]) {
-        let is_test = Vec::from_iter((0..operands.len()).map(|nth| !expr.is_case_result(nth)));
-        let mut all = Vec::from_iter(expr.args.iter_mut().zip(operands));
-        match &expr.kind {
-            Kind::Binary(Lt | LtEq | Gt | GtEq) | Kind::Between { .. } => {
-                self.compare_documents(all, true);
+/// Returns whether some values are `jsonb`, or can be read as that beside one that is.
+pub(super) fn are_documents(values: &[Value]) -> bool {
+    let is_json = |text| canonical_text(text, TextFormat::Jsonb).is_ok();
+    values.iter().any(|it| it.own.is_document())
+        && values.iter().all(|value| match &value.own {
+            SqlType::Unknown => value.string().is_none_or(is_json),
+            own if matches!(value.expr.kind, Kind::Parameter(_)) => own.is_text(),
+            own => own.is_document(),
+        })
+}
+
+fn cast_to_format(value: &mut Value, to: TextFormat) {
+    let is_array = 0 < value.own.depth();
+    let own = if is_array { SqlType::Implied(to).array() } else { SqlType::Formatted(to) };
+    *value = Value::of(Kind::Format { to, is_array }, [value.take()], own);
+}
+
+/// Has JSON whose text may be unchecked read before the function library gets it.
+pub(super) fn check_format(argument: &mut Value) {
+    let format = argument.own.innermost().format().filter(|it| *it != TextFormat::Uuid);
+    let is_checked = match (&argument.expr.kind, &argument.own) {
+        (Kind::Format { .. }, _) | (_, SqlType::Formatted(_)) => true,
+        _ => alluvium_functions::result_formats(argument.expr.function()).next().is_some(),
+    };
+    if let Some(to) = format.filter(|_| !is_checked && argument.own.depth() <= 1) {
+        cast_to_format(argument, to);
+    }
+}
+
+impl Types<'_> {
+    /// Gives the strings that are compared with a value its format.
+    pub(super) fn read_formatted(&self, values: &mut [Value]) {
+        let format = values.iter().find(|it| matches!(it.own, SqlType::Formatted(_)));
+        let Some(to) = format.and_then(|it| it.own.format()) else { return };
+        for value in values {
+            match value.string().map(|text| canonical_text(text, to)) {
+                Some(Ok(text)) => *value = Value::text(text),
+                Some(Err(_)) if !self.is_condition => cast_to_format(value, to),
+                _ => {}
             }
-            Kind::Binary(Eq | NotEq | Spaceship)
-            | Kind::IsDistinct { .. }
-            | Kind::InList { .. } => {
-                self.compare_documents(all, false);
-            }
-            Kind::Case { has_operand: true } => {
-                let tests = all.into_iter().zip(is_test).filter(|it| it.1);
-                self.compare_documents(tests.map(|it| it.0).collect(), false);
-            }
-            // It counts runs of equal texts.
-            Kind::Aggregate(call) if call.name == "mode" => {}
-            Kind::Aggregate(call) if call.is_distinct => {
-                all.truncate(if call.name == "count" { call.arguments.len() } else { 0 });
-                all.into_iter().for_each(|value| self.compare_documents(vec![value], false));
-            }
-            Kind::Aggregate(call) | Kind::Window(call) => {
-                let first_sorted = all.len() - call.order.len();
-                for (nth, key) in all.into_iter().enumerate().skip(call.arguments.len()) {
-                    self.compare_documents(vec![key], first_sorted <= nth);
-                }
-            }
-            _ => {}
         }
     }
 
-    /// Replaces values that are compared with each other, if all are documents. Rows are compared by
-    /// field.
-    pub(super) fn compare_documents(
-        &self,
-        mut values: Vec<(&mut Expr, &SqlType)>,
-        is_sorted: bool,
-    ) {
-        let widths = values.iter().map(|(value, _)| Some(value.as_row()?.len()));
-        for nth in 0..widths.min().flatten().unwrap_or(0) {
-            let fields = values.iter_mut().filter_map(|(row, own)| match own {
-                SqlType::Row(fields) => Some((&mut row.args[nth], &fields[nth].1)),
-                _ => None,
-            });
-            // In a row, a string has become text.
-            let fields = fields.map(|(value, own)| {
-                let own = if string_of(value).is_some() { &SqlType::Unknown } else { own };
-                (value, own)
-            });
-            self.compare_documents(fields.collect(), is_sorted);
+    /// Replaces values that are compared with each other by their keys, if all are documents. The
+    /// fields of one row are sorted each by itself.
+    pub(super) fn key_documents(&self, values: &mut [Value], is_sorted: bool) {
+        if let [Value { expr, own: SqlType::Row(types) }] = values
+            && expr.as_row().is_some()
+        {
+            for (field, (_, own)) in expr.args.iter_mut().zip(types) {
+                let mut value = [Value { expr: field.take(), own: own.clone() }];
+                self.key_documents(&mut value, is_sorted);
+                [Value { expr: *field, own: *own }] = value;
+            }
         }
-        if !are_documents(values.iter().map(|(value, own)| (&**value, *own))) {
+        if !are_documents(values) {
             return;
         }
-        let is_by_value = is_sorted && self.options.dialect == Dialect::Postgresql;
-        for (value, own) in values {
-            if *own == SqlType::Unknown {
-                wrap(value, Kind::Format { to: TextFormat::Jsonb, is_array: false });
+        let is_by_value = is_sorted && self.is_postgresql();
+        for value in values {
+            if !value.own.is_document() {
+                cast_to_format(value, TextFormat::Jsonb);
             }
-            wrap(value, Kind::Internal(Internal::DocumentKey { is_by_value }));
+            value.wrap(Internal::DocumentKey { is_by_value }, SqlType::Plain(DataType::Binary));
         }
     }
 
+    /// Replaces the documents that an aggregate or a window function compares.
+    pub(super) fn key_clauses(&self, call: &Call, is_window: bool, operands: &mut [Value]) {
+        let (count, first_sorted) = (call.arguments.len(), operands.len() - call.order.len());
+        let keys = match call.name.as_str() {
+            _ if is_window => count..operands.len(),
+            "count" if call.is_distinct => 0..count,
+            // `mode` counts runs of equal texts.
+            name if call.is_distinct || name == "mode" => return,
+            _ => count..operands.len(),
+        };
+        for nth in keys {
+            self.key_documents(&mut operands[nth..=nth], first_sorted <= nth);
+        }
+    }
+}
+
+impl Coercion<'_> {
     fn has_documents(&self, columns: &[ColumnId]) -> bool {
         columns.iter().any(|id| self.columns[*id].sql_type.is_document())
     }
@@ -84,7 +104,7 @@ impl Coercion<'_> {
     /// Has an operator group documents by their keys. A group shows one of its documents.
     pub(super) fn group_documents(&mut self, rel: &mut Rel) {
         match &mut rel.op {
-            Op::Intersect { is_all: false } | Op::Except { is_all: false }
+            Op::Intersect { is_all: false, .. } | Op::Except { is_all: false, .. }
                 if self.has_documents(&rel.inputs[0].columns()) =>
             {
                 rel.inputs[0] = Op::Distinct.over([rel.inputs[0].take()]);
@@ -113,7 +133,8 @@ impl Coercion<'_> {
                     }
                     calls.push((*id, Expr::aggregate("min", key.clone())));
                     *id = self.columns.hidden("key");
-                    wrap(key, Kind::Internal(Internal::DocumentKey { is_by_value: false }));
+                    *key = Kind::Internal(Internal::DocumentKey { is_by_value: false })
+                        .of([key.take()]);
                 }
                 *rel = rel.take().keep(shown);
             }

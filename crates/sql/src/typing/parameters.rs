@@ -6,14 +6,14 @@
 
 use std::collections::BTreeMap;
 
+use alluvium_functions::Type;
 use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, TimeUnit};
 use sqlparser::ast::BinaryOperator;
 
-use super::alternatives::values_of;
-use super::calls::{Untyped, in_order, overload, positions};
 use super::operators::{function_of, is_comparison, is_distance, operand_beside};
-use super::{Coercion, Typed, Types};
+use super::relations::values_of;
+use super::{Coercion, Types};
 use crate::ASSIGN;
 use crate::bind::CatalogType;
 use crate::columns::{ColumnId, Parameter};
@@ -36,8 +36,9 @@ struct Inference<'a> {
 
 impl Coercion<'_> {
     /// Types the parameters of a plan, some of whose columns are assigned to those of a table.
-    pub(crate) fn parameters(&mut self, root: &Rel, mut assigned: BTreeMap<ColumnId, SqlType>) {
-        let mut inference = Inference { types: self.types(), found: Vec::new() };
+    pub(super) fn parameters(&mut self, root: &Rel, mut assigned: BTreeMap<ColumnId, SqlType>) {
+        let types = Types { is_for_parameters: true, ..self.types() };
+        let mut inference = Inference { types, found: Vec::new() };
         if !assigned.is_empty() {
             root.each(&mut |rel| inference.assign(rel, &mut assigned));
         }
@@ -50,6 +51,16 @@ impl Coercion<'_> {
 
 fn has_parameter(value: &Expr) -> bool {
     value.as_parameter().is_some() || value.as_row().is_some_and(|it| it.iter().any(has_parameter))
+}
+
+/// Returns the position of each argument among the parameters of a function of the library.
+fn positions(call: &Call) -> Vec<usize> {
+    let named = |name: &String| {
+        let parameters = alluvium_functions::parameters(&call.name)?;
+        parameters.iter().position(|it| it.0.eq_ignore_ascii_case(name))
+    };
+    let each = call.arguments.iter().enumerate();
+    each.map(|(nth, name)| name.as_ref().and_then(named).unwrap_or(nth)).collect()
 }
 
 /// Returns a type without the kinds of text that a parameter cannot have.
@@ -65,11 +76,15 @@ impl Inference<'_> {
     fn add(&mut self, value: &Expr, own: &SqlType, is_cast: bool) {
         if let Some(number) = value.as_parameter().filter(|_| *own.innermost() != SqlType::Unknown)
         {
-            let is_uuid = match own.innermost() {
-                SqlType::Implied(TextFormat::Uuid) => self.is_postgresql(),
-                other => *other == SqlType::Formatted(TextFormat::Uuid),
+            let keeps_format = match own.innermost() {
+                SqlType::Formatted(TextFormat::Uuid) => true,
+                other => self.is_postgresql() && other.format().is_some(),
             };
-            let sql_type = if is_uuid || own.is(|_| true) { own.clone() } else { plain(own) };
+            let sql_type = match own {
+                SqlType::Plain(_) => own.clone(),
+                _ if keeps_format => own.clone(),
+                _ => plain(own),
+            };
             self.found.push((number, Parameter { sql_type, is_cast }));
         }
     }
@@ -116,7 +131,9 @@ impl Inference<'_> {
             Op::Limit { .. } => self.expect_all(exprs.clone(), &SqlType::BIGINT),
             Op::Unnest(_) => self.expect_all(exprs.clone(), &SqlType::TEXT.array()),
             Op::Values { rows, .. } => self.columns(rows),
-            Op::UnionAll | Op::Intersect { .. } | Op::Except { .. } if self.is_postgresql() => {
+            Op::UnionAll | Op::Intersect { .. } | Op::Except { .. } | Op::Recursive { .. }
+                if self.is_postgresql() =>
+            {
                 self.columns(&Vec::from_iter(rel.inputs.iter().map(values_of)));
             }
             _ => {}
@@ -153,8 +170,8 @@ impl Inference<'_> {
             Kind::Format { to, is_array: true } => {
                 self.add(&expr.args[0], &SqlType::Formatted(*to).array(), true);
             }
-            Kind::Format { to: TextFormat::Uuid, .. } => {
-                self.expect(&expr.args[0], &SqlType::Formatted(TextFormat::Uuid));
+            Kind::Format { to, .. } if *to == TextFormat::Uuid || self.is_postgresql() => {
+                self.expect(&expr.args[0], &SqlType::Formatted(*to));
             }
             Kind::Unary(Unary::IsNull | Unary::IsNotNull | Unary::Minus | Unary::Plus) => {}
             Kind::Unary(op) if *op == Unary::Not || self.is_postgresql() => {
@@ -242,6 +259,9 @@ impl Inference<'_> {
                 self.expect_all(sides, &SqlType::DOUBLE)
             }
             BinaryOperator::PGExp => {}
+            BinaryOperator::StringConcat if other.is_document() && self.is_postgresql() => {
+                self.expect_all(sides, other)
+            }
             // Beside an array, its value decides whether it is an element or an array.
             BinaryOperator::StringConcat if !other.is(|it| it.is_binary() || it.is_string()) => {}
             _ => self.expect_all(sides, &plain(&operand_beside(op, other))),
@@ -253,12 +273,20 @@ impl Inference<'_> {
         if TAKE_TEXT.contains(&function) && !self.is_postgresql() {
             return;
         }
-        let types = in_order(args.iter().map(|(nth, it)| (*nth, self.types.of(it))));
-        let Some(overload) = overload(function, &types) else { return };
-        let parameters = Vec::from_iter(overload.parameters().map(|it| it.data_type()));
-        // Text is the default, which another use of the parameter may replace.
-        for (nth, value) in args.into_iter().filter(|it| !parameters[it.0].is_string()) {
-            self.expect(value, &SqlType::of(&parameters[nth]));
+        // A default has no type.
+        let mut types = vec![Type::Unknown; args.iter().map(|it| it.0 + 1).max().unwrap_or(0)];
+        args.iter().for_each(|(nth, it)| types[*nth] = self.types.of(it).for_library());
+        let Some(overload) = alluvium_functions::resolve(function, &types) else { return };
+        let parameters = Vec::from_iter(overload.parameters());
+        for (nth, value) in args {
+            match (parameters[nth], parameters[nth].format()) {
+                (Type::Json | Type::Jsonb, Some(format)) if self.is_postgresql() => {
+                    self.expect(value, &SqlType::Formatted(format));
+                }
+                // Text is the default, which another use of the parameter may replace.
+                (to, _) if to.data_type().is_string() => {}
+                (to, _) => self.expect(value, &SqlType::of(&to.data_type())),
+            }
         }
     }
 
@@ -276,7 +304,9 @@ impl Inference<'_> {
                 self.expect(seconds, &SqlType::DOUBLE);
             }
             (name, _) if !alluvium_functions::is_declared(name) => self.of_catalog(call, args),
-            (name, _) if !self.types.catalog.has_own(name) => self.library(name, positioned()),
+            (name, _) if !self.types.catalog.callee(name).is_own => {
+                self.library(name, positioned())
+            }
             // The value decides among the overloads, and whether `substring` takes a pattern.
             (name, _) if is_parameter(0) || (name == "substr" && is_parameter(1)) => {}
             ("date_part" | "date_trunc", _) => {}
@@ -289,9 +319,8 @@ impl Inference<'_> {
     }
 
     fn of_catalog(&mut self, call: &Call, args: &[Expr]) {
-        let types = self.types.of_each(args);
-        let typed: Vec<Typed<'_>> = args.iter().zip(&types).collect();
-        let signature = self.types.signature(call, &typed, Untyped::Written);
+        let typed = Vec::from_iter(args.iter().map(|it| self.types.sample(it)));
+        let signature = self.types.signature(call, &typed);
         for (value, to) in args.iter().zip(signature.iter().flat_map(|it| &it.parameters)) {
             if is_vector(to) {
                 self.expect(value, &SqlType::Plain(any_vector()));
@@ -324,7 +353,7 @@ impl Inference<'_> {
     }
 
     fn series(&mut self, args: &[Expr]) {
-        let types = Vec::from_iter(self.types.of_each(args).iter().map(SqlType::data_type));
+        let types = Vec::from_iter(args.iter().map(|it| self.types.of(it).data_type()));
         let zones = types.iter().filter_map(|it| match it {
             DataType::Timestamp(_, zone) => Some(zone.is_some()),
             _ => None,

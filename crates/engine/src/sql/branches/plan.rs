@@ -391,7 +391,7 @@ impl<'a> Planner<'a> {
         let (cx, mut pending) = (&self.executor.cx, Pending::default());
         (pending.catalog, pending.now_ms) =
             (Arc::new(self.preview.clone()), Some(cx.clock.wall_ms()));
-        let intake = Intake::new(table, &names, cx.view(), &pending)?;
+        let intake = Intake::new(table, &names, self.executor, &pending)?;
         let mut incomplete = read_batches(std::mem::take(&mut changes.incomplete));
         while let Some(rows) = incomplete.try_next().await? {
             let given = rows.project(&positions).map_err(alluvium_rows::Error::from)?;

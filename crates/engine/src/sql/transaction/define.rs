@@ -341,7 +341,7 @@ impl Transaction {
             Vec::from_iter(counted.iter().map(|name| Field::new(name, DataType::Null, true)));
         let one = RecordBatchOptions::new().with_row_count(Some(1));
         let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), nulls, &one);
-        let intake = Intake::new(target, &counted, self.executor.cx.view(), &self.pending)?;
+        let intake = Intake::new(target, &counted, &self.executor, &self.pending)?;
         self.executor
             .complete_rows(&intake, &row.map_err(alluvium_rows::Error::from)?)
             .await

@@ -267,7 +267,7 @@ impl Transaction {
     }
 
     fn intake_of(&self, target: &Target, columns: &[String]) -> Result<Intake, Error> {
-        Intake::new(target, columns, self.executor.cx.view(), &self.seen())
+        Intake::new(target, columns, &self.executor, &self.seen())
     }
 
     /// Returns the isolation level.

@@ -23,6 +23,7 @@ use crate::api::SqlOptions;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::intake::{Intake, placed};
+use crate::sql::rounding::RoundingCheck;
 use crate::sql::transaction::Transaction;
 use crate::sql::transaction::rewrite::Matching;
 use crate::tables::write::key_list::KeyList;
@@ -68,6 +69,7 @@ struct ActionStep<'a> {
     /// An insert has one.
     intake: Option<Intake>,
     check: RowCheck,
+    rounding: &'a RoundingCheck,
     mode: &'a SqlMode,
 }
 
@@ -175,11 +177,12 @@ impl Transaction {
         let Some(query) = &change.query else { return Ok(matches) };
         let mut output = self.sql_over(query, SqlOptions::default(), seen).await?;
         let (mut steps, mode) = (Vec::new(), self.mode()?);
+        let rounding = RoundingCheck::of(target, &self.catalog(), self.executor.session.as_ref())?;
         for action in &change.actions {
             let is_insert = action.kind == ActionKind::Insert;
             let intake = is_insert.then(|| self.intake_of(target, &action.columns)).transpose()?;
             let check = self.row_check(target)?.keeping_keys(!sets_key(action, &target.schema));
-            steps.push(ActionStep { action, intake, check, mode: &mode });
+            steps.push(ActionStep { action, intake, check, rounding: &rounding, mode: &mode });
             matches.rows.push(ActionRows::default());
         }
         while let Some(batch) = output.try_next().await? {
@@ -208,7 +211,7 @@ impl Transaction {
         &Run { target, change, .. }: &Run<'_>,
         matches: &mut Matches,
         nth: usize,
-        ActionStep { action, intake, check, mode }: &ActionStep<'_>,
+        ActionStep { action, intake, check, rounding, mode }: &ActionStep<'_>,
         batch: RecordBatch,
     ) -> Result<(), Error> {
         let (schema, tables) = (&target.schema, &self.executor.tables);
@@ -216,6 +219,7 @@ impl Transaction {
         let kept = if let Some(intake) = intake {
             check.stream(intake.complete(tables, batch))
         } else {
+            rounding.check(&action.columns, &batch.columns()[schema.fields.len()..])?;
             let old = table_rows(&batch, schema, &[], mode)?;
             matches.rows[nth].old.push((matches.old.len(), old.num_rows()));
             matches.old.extend(Matching::Rows.hashes(schema, &old)?);

@@ -126,7 +126,12 @@ fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
         optional(name, identities().map(|it| Some(value(&it?.1))))
     };
     let generation = |kind| if kind == Generated::Always { "ALWAYS" } else { "BY DEFAULT" };
-    let exact = || all().map(|(_, _, field, _)| sizes(field));
+    let exact = || {
+        all().map(|(table, _, field, _)| match table.is_unsized(field) {
+            true => Sizes { base: Some(10), ..Sizes::default() },
+            false => sizes(field),
+        })
+    };
     vec![
         same("table_catalog", database, rows),
         texts("table_schema", all().map(|(relation, ..)| relation.schema())),

@@ -275,6 +275,13 @@ impl Relation {
         column_type(column, self.properties.declared_types.get(column.name()).map(String::as_str))
     }
 
+    pub(super) fn is_unsized(&self, column: &Field) -> bool {
+        self.properties
+            .declared_types
+            .get(column.name())
+            .is_some_and(|it| it == alluvium_sql::UNSIZED_NUMERIC)
+    }
+
     /// Returns the `n` of a `varchar(n)` or `char(n)` column.
     pub(super) fn length_of(&self, column: &Field) -> Option<i32> {
         declared_length(self.properties.declared_types.get(column.name())?)?.try_into().ok()

@@ -82,6 +82,10 @@ pub fn numbered(name: &str) -> Option<i32> {
 
 /// Returns the type of a column, which for text depends on its format or its declared type.
 pub(super) fn column_type(field: &Field, declared: Option<&str>) -> PgType {
+    if let Some(format) = declared.and_then(alluvium_types::element_format) {
+        let (oid, name) = (crate::lower::result::array_oid(format), format.name());
+        return PgType { oid, short: format!("_{name}"), name: format!("{name}[]"), is_list: true };
+    }
     let name = format_of(field).map(TextFormat::name).or_else(|| declared?.split('(').next());
     match TYPES.iter().find(|(.., names)| Some(names[0]) == name) {
         Some(&(oid, short, names)) => {

@@ -19,7 +19,6 @@ use crate::lower::{self, SessionCatalog};
 use crate::plan::Planner;
 use crate::plan::bound::{Binding, BoundQuery};
 use crate::scope::QueryScope;
-use crate::semantics::Typing;
 use crate::snapshot::DatasetAt;
 use crate::sql::Statement;
 use crate::statement::Change;
@@ -216,12 +215,11 @@ impl Planner {
     ) -> Result<(Parts<'s>, Vec<bound::Step>, Part), Error> {
         let Resolved { tables, deletions, locked } = self.resolve_write(&mut tree, scope)?;
         precedence::restore(&mut tree);
-        let typing = Typing::of(&tree, scope.mode.clone())?;
         let tables = Vec::from_iter(tables.iter().map(|it| (it.0.as_str(), it.1.as_str())));
         Box::pin(self.bind_views(&tables, scope, memory_bytes)).await?;
         let state = self.state(scope, memory_bytes)?;
         let (session, intermediates) = (SessionCatalog::new(&state), BTreeMap::new());
-        let mut catalog = Tables { session, scope, typing, intermediates };
+        let mut catalog = Tables { session, scope, intermediates };
         let options = WriteOptions { is_copy: scope.pending.is_copy };
         let reading = lower::options(&scope.mode, Reading::AsWritten);
         let BoundStatement { columns, steps, last } =
@@ -233,9 +231,9 @@ impl Planner {
             let table = catalog.target(id)?;
             targets.insert(id, (table.name().to_owned(), table.schema.key_columns.clone()));
         }
-        let Tables { session, typing, intermediates, .. } = catalog;
-        let (origins, typing) = (session.into_origins(), Arc::new(typing));
-        let binding = Arc::new(Binding { columns, origins, intermediates, typing });
+        let Tables { session, intermediates, .. } = catalog;
+        let origins = session.into_origins();
+        let binding = Arc::new(Binding { columns, origins, intermediates });
         let (deletions, locked) = (deletions.into_iter(), locked.into_iter());
         Ok((Parts { sql, binding, targets, deletions, locked, is_first: true }, steps, last))
     }

@@ -7,7 +7,7 @@ use arrow::datatypes::{FieldRef, Schema as ArrowSchema};
 use datafusion::sql::sqlparser::ast;
 
 use alluvium_sql::{
-    Argument, Call, Catalog, Columns, Definition, Error as BindError, Expr, FunctionKind,
+    Argument, Call, Callee, Catalog, Columns, Definition, Error as BindError, Expr, FunctionKind,
     Intermediate, Rel, Signature, Table, WriteCatalog,
 };
 use alluvium_state_machine::catalog;
@@ -20,7 +20,6 @@ use crate::name_lookup::TableOrView;
 use crate::plan::columns::result_columns;
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
-use crate::semantics::Typing;
 use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::{BoundColumns, IntermediateTable};
 use crate::statement::create_table::bound_columns;
@@ -31,7 +30,6 @@ pub(super) struct Tables<'a> {
     pub(super) session: SessionCatalog<'a>,
     pub(super) scope: &'a Arc<QueryScope>,
     /// It gains the literals of the defaults.
-    pub(super) typing: Typing,
     pub(super) intermediates: BTreeMap<usize, IntermediateTable>,
 }
 
@@ -54,7 +52,7 @@ impl Tables<'_> {
     fn stored(&self, plan: &Rel, count: usize, columns: &Columns) -> Result<BoundColumns, Error> {
         let plan = self.session.lowered(plan, columns, false);
         let plan = plan.map_err(|error| from_datafusion(error, &self.scope.stats, 0))?;
-        let all = result_columns(&plan, &self.typing);
+        let all = result_columns(&plan, self.scope.mode.dialect);
         let last = all.fields()[all.fields().len() - count..].iter().enumerate();
         let named = last.map(|(nth, it)| it.as_ref().clone().with_name(format!("?column {nth}")));
         bound_columns(&ArrowSchema::new(Vec::from_iter(named)))
@@ -113,7 +111,6 @@ impl WriteCatalog for Tables<'_> {
             defaults::value(stored.as_deref(), field, &self.scope.mode).map_err(failed)?;
         Names::default().fold(&mut value);
         precedence::restore(&mut value);
-        self.typing.add(&value).map_err(failed)?;
         Ok(value)
     }
 
@@ -150,8 +147,12 @@ impl Catalog for Tables<'_> {
         self.session.extension_type(name)
     }
 
-    fn has_own(&self, function: &str) -> bool {
-        self.session.has_own(function)
+    fn has_table_function(&self, name: &str) -> bool {
+        self.session.has_table_function(name)
+    }
+
+    fn callee(&self, function: &str) -> Callee {
+        self.session.callee(function)
     }
 
     fn signature(&self, call: &Call, arguments: Vec<Argument<'_>>) -> Option<Signature> {

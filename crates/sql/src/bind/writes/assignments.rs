@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use alluvium_rows::formatted::format_of;
 use arrow::datatypes::{DataType, FieldRef};
 use sqlparser::ast::{self, AssignmentTarget, Expr as Syntax, UnaryOperator, Value};
 
@@ -13,6 +14,7 @@ use crate::error::{Result, malformed, refuse, unsupported};
 use crate::expr::{Expr, Kind, Literal};
 use crate::markers;
 use crate::rel::Rel;
+use crate::sql_type::SqlType;
 
 /// The catalog's function for a value on its way into a column. `assign_to_column(value)` keeps a
 /// number exact; `assign_to_column(value, 'column', 'type')` also converts it.
@@ -55,18 +57,6 @@ fn is_constant(value: &Syntax) -> bool {
             is_constant(expr)
         }
         _ => false,
-    }
-}
-
-/// Marks a value that may be an exact number.
-pub(in crate::bind) fn keep_exact(value: &mut Expr, column: &FieldRef) {
-    use Literal::{Decimal, Double, Unsigned};
-    if keeps_digits(column.data_type())
-        && value.any(&mut |it| {
-            matches!(it.kind, Kind::Literal(Decimal { .. } | Double(_) | Unsigned(_)))
-        })
-    {
-        *value = Expr::call(ASSIGN, [value.take()]);
     }
 }
 
@@ -160,6 +150,26 @@ fn check_count(columns: usize, values: usize) -> Result<()> {
 }
 
 impl Binder<'_> {
+    /// Adds to a value what the engine cannot do when it converts that for a column.
+    pub(in crate::bind) fn keep_exact(&self, value: &mut Expr, column: &FieldRef) {
+        use Literal::{Decimal, Double, Unsigned};
+        let is_printed = |own: SqlType| own.is_unsized() || 0 < own.depth();
+        if self.is_postgresql()
+            && *column.data_type() == DataType::Utf8
+            && format_of(column).is_none()
+            && !matches!(value.kind, Kind::Literal(_))
+            && is_printed(self.type_of(value))
+        {
+            *value = value.take().cast(DataType::Utf8);
+        } else if keeps_digits(column.data_type())
+            && value.any(&mut |it| {
+                matches!(it.kind, Kind::Literal(Decimal { .. } | Double(_) | Unsigned(_)))
+            })
+        {
+            *value = Expr::call(ASSIGN, [value.take()]);
+        }
+    }
+
     /// Binds something in which `DEFAULT` is refused, unless it is a whole value.
     pub(super) fn with_default_reserved<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> T {
         let outside = std::mem::replace(&mut self.write.reserves_default, true);
@@ -183,7 +193,7 @@ impl Binder<'_> {
         }
         let clause = Clause { allows_windows: true, ..Clause::plain("an assignment") };
         let mut value = self.with_default_reserved(|binder| binder.expr_in(clause, &written))?;
-        keep_exact(&mut value, column);
+        self.keep_exact(&mut value, column);
         Ok((column.name().clone(), value))
     }
 
@@ -299,14 +309,19 @@ impl Binder<'_> {
         let mut bound = bound.collect::<Result<Vec<_>>>()?;
         for (nth, column) in list.fields.iter().enumerate() {
             let written = Vec::from_iter(rows.iter().filter_map(|row| row.get(nth).copied()));
-            let to = cell_type(column.data_type(), &written);
+            // The engine checks what a column without a size loses of a value.
+            let to = match target.type_of(column.name()).is_unsized() {
+                true => Some(DataType::Decimal256(76, 38)),
+                false => cell_type(column.data_type(), &written),
+            };
             let to = to.filter(|_| !have_one_type(&written, column.data_type()));
             for cell in bound.iter_mut().filter_map(|row| row.get_mut(nth)) {
+                if rows.len() == 1 || column.data_type().is_string() {
+                    self.keep_exact(cell, column);
+                }
                 if let Some(to) = &to {
                     let [name, to] = [column.name().clone(), to.to_string()].map(Expr::text);
                     *cell = Expr::call(ASSIGN, [cell.take(), name, to]);
-                } else if rows.len() == 1 {
-                    keep_exact(cell, column);
                 }
             }
         }

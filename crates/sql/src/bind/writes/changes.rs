@@ -164,7 +164,7 @@ impl Binder<'_> {
             list.push((self.column_for(&format!("other{}", list.len()), &value), value));
         }
         list.iter_mut().try_for_each(|(_, it)| self.decorrelator().value(it, &mut rel, &[]))?;
-        let rel = self.completed(Op::Project(list).over([rel]), types);
+        let rel = self.completed(Op::Project(list).over([rel]), types)?;
         let plan = Plan { rel, lock: self.write.lock };
         Ok(Changes { plan, actions, is_joined, is_row_by_row })
     }
