@@ -5,6 +5,7 @@ use crate::function::{Kernel, Scalar};
 mod arrays;
 mod bytes;
 mod dates;
+mod elements;
 mod intervals;
 mod json;
 mod numbers;
@@ -21,6 +22,7 @@ pub(crate) fn all() -> impl Iterator<Item = (&'static str, Kernel)> {
     let scalars = [
         arrays::FUNCTIONS,
         dates::FUNCTIONS,
+        elements::FUNCTIONS,
         intervals::FUNCTIONS,
         json::access::FUNCTIONS,
         json::construction::FUNCTIONS,

@@ -4,7 +4,7 @@
 //! discarded until the client's next `Sync`.
 
 use alluvium_engine::Statement;
-use alluvium_engine::{Class, Control, Dialect, Literal, Modes, statements};
+use alluvium_engine::{Class, Control, Described, Dialect, Literal, Modes, statements};
 use arrow::datatypes::SchemaRef;
 use pgwire::api::Type;
 use pgwire::api::portal::{Format, Portal as Bound};
@@ -43,10 +43,10 @@ pub(crate) struct Prepared {
     /// Whether its portals share the tokens and the tree of `statement`.
     is_cached: bool,
     /// The kind of statement, or `None` for an empty query string.
-    class: Option<Class>,
-    parameters: Vec<Type>,
+    pub(crate) class: Option<Class>,
+    pub(crate) parameters: Vec<Type>,
     /// The dialect in which it was described.
-    dialect: Dialect,
+    pub(crate) dialect: Dialect,
     /// The parameters that were declared with an unknown OID. Their types are inferred instead.
     unknown_types: Vec<(usize, u32)>,
     columns: Option<SchemaRef>,
@@ -63,7 +63,7 @@ pub(crate) struct Portal {
 }
 
 impl Prepared {
-    fn for_portal(&self) -> Statement {
+    pub(crate) fn for_portal(&self) -> Statement {
         if self.is_cached { self.statement.clone() } else { self.statement.text().into() }
     }
 }
@@ -107,7 +107,36 @@ impl Session {
     }
 
     async fn parse(&mut self, parse: Parse) -> Result<(), Stop> {
-        let (name, text) = (parse.name.unwrap_or_default(), parse.query);
+        let declared = Vec::from_iter(parse.type_oids.iter().map(|oid| types::from_oid(*oid)));
+        let mut unknown_types = Vec::from_iter(parse.type_oids.iter().copied().enumerate());
+        unknown_types.retain(|(nth, oid)| *oid != 0 && declared[*nth].is_none());
+        let name = parse.name.unwrap_or_default();
+        self.add_prepared(name, &parse.query, &declared, unknown_types).await?;
+        Ok(self.feed(PgWireBackendMessage::ParseComplete(ParseComplete::new())).await?)
+    }
+
+    pub(crate) fn prepared_named(&self, name: &str) -> Result<Prepared, Failure> {
+        self.prepared.get(name).cloned().ok_or_else(|| {
+            Failure::new(state::NO_STATEMENT, format!("prepared statement {name:?} does not exist"))
+        })
+    }
+
+    pub(crate) async fn described(&mut self, typed: &Statement) -> Result<Described, Stop> {
+        let described = match &self.block {
+            Block::Open(open) => open.transaction.describe_prepared(typed).await,
+            Block::None => self.node.describe_prepared(typed).await,
+            Block::Failed(_) => return Err(failed_transaction().into()),
+        };
+        Ok(described.map_err(|error| Failure::of_text(&error, typed.text()))?)
+    }
+
+    pub(crate) async fn add_prepared(
+        &mut self,
+        name: String,
+        text: &str,
+        declared: &[Option<Type>],
+        unknown_types: Vec<(usize, u32)>,
+    ) -> Result<(), Stop> {
         if !name.is_empty() && self.prepared.contains_key(&name) {
             let message = format!("prepared statement {name:?} already exists");
             return Err(Failure::new(state::DUPLICATE_STATEMENT, message).into());
@@ -117,11 +146,10 @@ impl Session {
                 format!("too many prepared statements in this session (limit {NAMES_MAX})");
             return Err(Failure::new("53000", message).into());
         }
-        let declared = Vec::from_iter(parse.type_oids.iter().map(|oid| types::from_oid(*oid)));
-        let script = statements(&text).map_err(|error| Failure::of_text(&error.into(), &text))?;
+        let script = statements(text).map_err(|error| Failure::of_text(&error.into(), text))?;
         let mut prepared = match script.as_slice() {
             [] => Prepared::default(),
-            [(statement, class)] => self.prepare(statement, class, &declared).await?,
+            [(statement, class)] => self.prepare(statement, class, declared).await?,
             [_, _, ..] => {
                 let message = "a prepared statement cannot contain multiple statements";
                 return Err(Failure::new(state::SYNTAX, message).into());
@@ -129,11 +157,8 @@ impl Session {
         };
         prepared.is_cached = self.check_room(prepared.statement.text().len())? <= CACHED_BYTES_MAX;
         prepared.statement = prepared.for_portal();
-        let is_unknown = |nth: &usize| declared.get(*nth).is_some_and(Option::is_none);
-        let mut unknown_types = Vec::from_iter(parse.type_oids.iter().copied().enumerate());
-        unknown_types.retain(|(nth, oid)| *oid != 0 && is_unknown(nth));
         self.prepared.insert(name, Prepared { unknown_types, ..prepared });
-        Ok(self.feed(PgWireBackendMessage::ParseComplete(ParseComplete::new())).await?)
+        Ok(())
     }
 
     async fn prepare(
@@ -163,6 +188,9 @@ impl Session {
             Class::Session(Control::Fetch { name, .. }) => {
                 return Ok(prepared(Vec::new(), self.result_of(name)?.0));
             }
+            Class::Session(Control::Execute { name, .. }) => {
+                return Ok(prepared(Vec::new(), self.prepared_named(name)?.columns));
+            }
             Class::Session(_) => return Ok(prepared(Vec::new(), None)),
         };
         let told = |(index, declared): (usize, &Option<Type>)| {
@@ -171,13 +199,7 @@ impl Session {
         let count = count()?;
         let mut casts: Vec<Option<Literal>> = declared.iter().enumerate().map(told).collect();
         casts.resize(count.max(casts.len()), None);
-        let typed = planned.with_values(casts);
-        let described = match &self.block {
-            Block::Open(open) => open.transaction.describe_prepared(&typed).await,
-            Block::None => self.node.describe_prepared(&typed).await,
-            Block::Failed(_) => return Err(failed_transaction().into()),
-        };
-        let described = described.map_err(|error| Failure::of_text(&error, planned.text()))?;
+        let described = self.described(&planned.with_values(casts)).await?;
         let inferred = |place: usize| {
             let found = described.parameters.get(place)?.as_ref()?;
             types::parameter_type(found)
@@ -192,9 +214,7 @@ impl Session {
 
     async fn bind(&mut self, bound: &Bind) -> Result<(), Stop> {
         let name = bound.statement_name.clone().unwrap_or_default();
-        let prepared = self.prepared.get(&name).cloned().ok_or_else(|| {
-            Failure::new(state::NO_STATEMENT, format!("prepared statement {name:?} does not exist"))
-        })?;
+        let prepared = self.prepared_named(&name)?;
         let stored = StoredStatement::new(String::new(), (), Vec::new());
         let portal = Bound::try_new(bound, std::sync::Arc::new(stored)).map_err(Failure::from)?;
         let is_binary = |nth: usize| match &portal.parameter_format {

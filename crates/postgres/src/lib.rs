@@ -24,6 +24,7 @@ mod framing;
 pub mod fuzz;
 mod numeric;
 mod parameters;
+mod prepare;
 mod rows;
 mod server;
 mod session;

@@ -11,7 +11,7 @@ use pgwire::error::PgWireError;
 
 use crate::failure::{Failure, Stop, state};
 use crate::session::{Block, Session};
-use crate::settings::{BRANCH, names};
+use crate::settings::BRANCH;
 use crate::statement::{Outcome, done};
 
 /// The server version reported to `pg_dump`, which refuses a server that is newer than itself.
@@ -170,8 +170,11 @@ impl Session {
         if !is_needed {
             return Ok(None);
         }
-        let mut found =
-            names().map(|name| self.shown(name)).collect::<Result<BTreeMap<_, _>, _>>()?;
+        let mut found = self
+            .settings
+            .names()
+            .map(|name| self.shown(name))
+            .collect::<Result<BTreeMap<_, _>, _>>()?;
         if reads_cursors {
             self.cursors.add_to(&mut found);
         }

@@ -134,6 +134,9 @@ const KNOWN: [(&str, &str, Accepts); 62] = [
     ("xmloption", "content", Accepts::One(&["content"])),
 ];
 
+/// The size of the settings of a session, beyond which it can add none of its own.
+const CUSTOM_BYTES_MAX: usize = 1 << 20;
+
 /// Settings that the planner reads.
 const OF_PLANNER: [&str; 4] =
     ["enable_indexscan", "ivfflat.probes", "hnsw.ef_search", "ivfpq.probes"];
@@ -167,9 +170,16 @@ fn known(name: &str) -> Result<&'static (&'static str, &'static str, Accepts), F
     })
 }
 
-/// Returns the names of all settings.
-pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    KNOWN.iter().map(|(name, ..)| *name)
+/// Returns whether a name is that of an application's own setting, such as `app.tenant`. A prefix
+/// of the server is not, so that a misspelled name is an error.
+fn is_custom(name: &str) -> bool {
+    let is_word =
+        |it: &str| !it.is_empty() && it.chars().all(|it| it == '_' || it.is_alphanumeric());
+    let is_reserved = |prefix: &str| {
+        ["alluvium", "datafusion"].contains(&prefix)
+            || KNOWN.iter().any(|it| it.0.split_once('.').is_some_and(|own| own.0 == prefix))
+    };
+    name.split_once('.').is_some_and(|it| !is_reserved(it.0)) && name.split('.').all(is_word)
 }
 
 /// Validates a value for a setting, and returns it in the form that `SHOW` displays. A `DateStyle`
@@ -257,13 +267,44 @@ impl Settings {
 
     /// Returns the value of a setting.
     pub(crate) fn get(&self, name: &str) -> Result<&str, Failure> {
+        let mut layers = [&self.local, &self.changed, &self.startup].into_iter();
+        if is_custom(name)
+            && let Some(value) = layers.find_map(|it| it.get(name))
+        {
+            return Ok(value);
+        }
         let (name, default, _) = known(name)?;
         let found = [&self.local, &self.changed, &self.startup].iter().find_map(|it| it.get(*name));
         Ok(found.map_or(default, String::as_str))
     }
 
+    /// Returns the names of all settings.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        let set = [&self.local, &self.changed, &self.startup].into_iter().flat_map(BTreeMap::keys);
+        KNOWN.iter().map(|it| it.0).chain(set.map(String::as_str).filter(|it| is_custom(it)))
+    }
+
+    /// Returns the new value of an application's own setting, if the session has room for it.
+    fn custom_value(&self, name: &str, value: Option<&str>) -> Result<String, Failure> {
+        let value = value.or(self.startup.get(name).map(String::as_str)).unwrap_or_default();
+        let others = self.local.iter().chain(&self.changed).filter(|it| it.0 != name);
+        let bytes = others.map(|(name, value)| name.len() + value.len()).sum::<usize>();
+        match bytes + name.len() + value.len() <= CUSTOM_BYTES_MAX {
+            true => Ok(value.to_owned()),
+            false => Err(Failure::new(
+                "53000",
+                format!("the settings of a session are limited to {CUSTOM_BYTES_MAX} bytes"),
+            )),
+        }
+    }
+
     /// Changes a setting; without a value it returns to its startup value.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
+        if is_custom(name) {
+            self.changed.insert(name.to_owned(), self.custom_value(name, value)?);
+            self.local.remove(name);
+            return Ok(());
+        }
         let (name, ..) = known(name)?;
         match value.map(|it| checked(name, it, self.date_order())).transpose()? {
             Some(value) => self.changed.insert((*name).to_owned(), value),
@@ -275,6 +316,10 @@ impl Settings {
 
     /// Changes a setting until the end of the transaction.
     pub(crate) fn set_local(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
+        if is_custom(name) {
+            self.local.insert(name.to_owned(), self.custom_value(name, value)?);
+            return Ok(());
+        }
         let (name, default, _) = known(name)?;
         let startup = self.startup.get(*name).map_or(*default, String::as_str);
         let value = checked(name, value.unwrap_or(startup), self.date_order())?;

@@ -115,8 +115,15 @@ impl Session {
                 Ok(Outcome::Rows { rows, tag: "SHOW" })
             }
             Control::Copy(copy) => Box::pin(self.copy(copy)).await,
+            Control::Prepare { name, types, query } => {
+                Box::pin(self.prepare_named(name, types, query)).await
+            }
+            Control::Execute { name, values } => {
+                Box::pin(self.execute_named(name, values, format)).await
+            }
             Control::Deallocate(Some(name)) => {
-                self.prepared.remove(name);
+                // `PREPARE` folds a name, and the extended protocol does not.
+                self.prepared.remove(name).or_else(|| self.prepared.remove(&name.to_lowercase()));
                 done("DEALLOCATE")
             }
             Control::Deallocate(None) => {

@@ -45,6 +45,7 @@ use sqlparser::tokenizer::Location;
 pub use self::catalog_types::CatalogType;
 pub use self::dialect::IN_DIALECT;
 pub(crate) use self::dialect::number as exact_number;
+pub use self::expressions::is_binary_collation;
 pub use self::names::postgres_name;
 use self::scope::{Clause, Level, Scope};
 pub use self::set_functions::{SINGLE_VALUE, is_set_function};

@@ -36,7 +36,7 @@ pub use bind::text_search::DECLARED_TYPE;
 pub use bind::writes::{ASSIGN, WriteOptions, bind_write, column_named, keeps_digits, write_in};
 pub use bind::{
     Bound, CatalogType, IN_DIALECT, Options, Reading, SINGLE_VALUE, StarExpansion, bind_expr,
-    bind_query, is_set_function, postgres_name,
+    bind_query, is_binary_collation, is_set_function, postgres_name,
 };
 pub use catalog::{
     Argument, Callee, Catalog, Definition, FunctionKind, Intermediate, Signature, Table,

@@ -11,6 +11,7 @@ mod cursor;
 pub mod ddl;
 mod dispatch;
 mod error;
+mod expressions;
 pub mod keyed;
 mod limits;
 pub mod markers;

@@ -77,6 +77,9 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
         Name::Numeric(ExactNumberInfo::None)
         | Name::Decimal(ExactNumberInfo::None)
         | Name::Dec(ExactNumberInfo::None) => return Ok(Some(UNSIZED_NUMERIC.to_owned())),
+        Name::Time(Some(digits @ ..6), TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
+            return Ok(Some(format!("time({digits}) without time zone")));
+        }
         Name::Array(ArrayElemTypeDef::SquareBracket(element, None)) => {
             return Ok(format_named(element).map(|it| format!("{}[]", it.name())));
         }

@@ -84,10 +84,18 @@ pub fn element_format(declared_type: &str) -> Option<crate::TextFormat> {
     crate::TextFormat::named(declared_type.strip_suffix("[]")?)
 }
 
+/// Returns the `p` of the declared type `time(p) without time zone`.
+#[must_use]
+pub fn time_precision(declared_type: &str) -> Option<u32> {
+    declared_type.strip_prefix("time(")?.strip_suffix(") without time zone")?.parse().ok()
+}
+
 /// Returns the first entry format in which a column can have a declared type.
 #[must_use]
 pub fn declared_type_format(declared_type: &str) -> u16 {
-    match declared_type == UNSIZED_NUMERIC || element_format(declared_type).is_some() {
+    let is_checked =
+        element_format(declared_type).is_some() || time_precision(declared_type).is_some();
+    match is_checked || declared_type == UNSIZED_NUMERIC {
         true => crate::codec::DEPENDENCY_FORMAT,
         false => crate::codec::IDENTITY_FORMAT,
     }

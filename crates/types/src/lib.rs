@@ -66,7 +66,7 @@ pub use definition::{
     ViewSource, is_schema_name,
 };
 pub use dialect::{
-    Dialect, UNSIZED_NUMERIC, declared_length, declared_type_format, element_format,
+    Dialect, UNSIZED_NUMERIC, declared_length, declared_type_format, element_format, time_precision,
 };
 pub use erasure::{ErasureChange, ErasureTarget};
 pub use error::Error;

@@ -1,5 +1,6 @@
-//! Declared types: the lengths of `varchar(n)` and `char(n)`, and the syntax of `tsvector`,
-//! `tsquery` and the elements of `uuid[]` and of JSON arrays. Only a rewrite narrows one, so the proposer's check needs no condition in the log.
+//! Declared types: the lengths of `varchar(n)` and `char(n)`, the precision of `time(p)`, and the
+//! syntax of `tsvector`, `tsquery` and the elements of `uuid[]` and of JSON arrays. Only a rewrite
+//! narrows one, so the proposer's check needs no condition in the log.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,8 +12,10 @@ use alluvium_query::Error as QueryError;
 use alluvium_rows::formatted;
 use alluvium_state_machine::{View, catalog};
 use alluvium_text_search::{Query, TSQUERY, TSVECTOR, Vector};
-use alluvium_types::{Object, TextFormat, declared_length, element_format};
-use arrow::array::{ArrayRef, AsArray as _, ListArray, RecordBatch, StringArray};
+use alluvium_types::{Object, TextFormat, declared_length, element_format, time_precision};
+use arrow::array::{
+    ArrayRef, AsArray as _, ListArray, RecordBatch, StringArray, Time64MicrosecondArray,
+};
 use arrow::buffer::OffsetBuffer;
 
 use crate::error::Error;
@@ -46,6 +49,13 @@ pub(super) fn fit(
             rows = with_column(&rows, nth, fitted)?;
             continue;
         }
+        if let Some(digits) = time_precision(declared)
+            && let Some(times) = rows.column(nth).as_primitive_opt()
+        {
+            let rounded = rounded_times(column, times, digits)?;
+            rows = with_column(&rows, nth, rounded)?;
+            continue;
+        }
         let Some(texts) = rows.column(nth).as_string_opt::<i32>() else { continue };
         let fitted = match (declared.as_str(), declared_length(declared)) {
             (TSVECTOR, _) => canonical::<Vector>(column, texts)?,
@@ -68,6 +78,24 @@ fn with_column(rows: &RecordBatch, nth: usize, values: ArrayRef) -> Result<Recor
     let mut columns = rows.columns().to_vec();
     columns[nth] = values;
     Ok(RecordBatch::try_new(rows.schema(), columns).map_err(alluvium_rows::Error::from)?)
+}
+
+fn rounded_times(
+    column: &str,
+    times: &Time64MicrosecondArray,
+    digits: u32,
+) -> Result<ArrayRef, QueryError> {
+    const DAY: i64 = 86_400_000_000;
+    let step = 10_i64.pow(6_u32.saturating_sub(digits));
+    let rounded: Time64MicrosecondArray =
+        times.try_unary(|micros| match (micros + step / 2) / step * step {
+            DAY.. => Err(QueryError::refused(
+                "22008",
+                format!("column {column:?}: a time rounds to 24:00:00"),
+            )),
+            rounded => Ok(rounded),
+        })?;
+    Ok(Arc::new(rounded))
 }
 
 fn canonical_elements(

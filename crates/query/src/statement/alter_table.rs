@@ -188,9 +188,12 @@ impl Planner {
         let is_checked = catalog::constraints(scope.sources.view.as_ref(), dataset.key())?
             .iter()
             .any(|it| matches!(it.kind, ConstraintKind::Check(_)) && it.columns.contains(&column));
-        // The elements that the column has may not be in that format.
-        let gains_format =
-            new != old && new.as_deref().and_then(alluvium_types::element_format).is_some();
+        // The values that the column has may not fit it.
+        let is_checked_type = |it: &str| {
+            alluvium_types::element_format(it).is_some()
+                || alluvium_types::time_precision(it).is_some()
+        };
+        let gains_format = new != old && new.as_deref().is_some_and(is_checked_type);
         if gains_format
             || limit(&new) < limit(&old)
             || !(is_same || (from.widens_to(&to) && !is_checked))

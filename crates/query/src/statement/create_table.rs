@@ -297,10 +297,7 @@ fn can_declare(declared: &str, scope: &QueryScope) -> Result<bool, Error> {
 }
 
 /// Returns what a table records of a type that Arrow lacks.
-pub(super) fn declared_type(
-    name: &datafusion::sql::sqlparser::ast::DataType,
-    scope: &QueryScope,
-) -> Result<Option<String>, Error> {
+pub(super) fn declared_type(name: &SqlType, scope: &QueryScope) -> Result<Option<String>, Error> {
     match alluvium_sql::declared_type(name).map_err(|it| invalid(it.to_string()))? {
         Some(declared) if can_declare(&declared, scope)? => Ok(Some(declared)),
         _ => Ok(None),
@@ -315,10 +312,16 @@ fn take_properties(
 ) -> Result<Vec<Property>, Error> {
     let (mode, mut properties) = (&scope.mode, Vec::new());
     for column in &mut create.columns {
+        // All text is compared by its bytes.
+        column.options.retain(|it| !matches!(&it.option, ColumnOption::Collation(name) if alluvium_sql::is_binary_collation(name)));
         let name = &column.name.value;
         check_vector(name, &column.data_type)?;
         if mode.is_postgresql() || is_text_search(&column.data_type) {
             let declared = declared_type(&column.data_type, scope)?;
+            // The declared type has its values rounded.
+            if let (Some(_), SqlType::Time(digits, _)) = (&declared, &mut column.data_type) {
+                *digits = None;
+            }
             properties.extend(declared.map(|it| Property::DeclaredType(name.clone(), Some(it))));
         }
         for option in &mut column.options {

@@ -9,8 +9,12 @@ use crate::error::{Result, invalid, refuse, unsupported};
 use crate::expr::{Expr, Kind, SubqueryKind, Unary};
 use crate::sql_type::is_vector;
 
-/// The collations that compare bytes, as all text is compared here.
-const COLLATIONS: [&str; 4] = ["default", "C", "POSIX", "ucs_basic"];
+/// Returns whether a collation compares bytes, as all text is compared here.
+#[must_use]
+pub fn is_binary_collation(name: &ast::ObjectName) -> bool {
+    let name = parts_of(name).unwrap_or_default().join(".");
+    ["default", "C", "POSIX", "ucs_basic"].contains(&name.trim_start_matches("pg_catalog."))
+}
 
 /// Returns the operator that `OPERATOR(pg_catalog.~)` or the like names.
 pub(super) fn plain_operator(op: &BinaryOperator) -> BinaryOperator {
@@ -82,12 +86,11 @@ impl Binder<'_> {
                 args.iter_mut().for_each(as_array);
                 Ok(Kind::Case { has_operand: operand.is_some() }.of(args))
             }
-            Syntax::Collate { expr, collation } => {
-                let name = parts_of(collation)?.join(".");
-                match COLLATIONS.contains(&name.trim_start_matches("pg_catalog.")) {
-                    true => self.expr(expr),
-                    false => unsupported(format!("collation {name:?}")),
-                }
+            Syntax::Collate { expr, collation } if is_binary_collation(collation) => {
+                self.expr(expr)
+            }
+            Syntax::Collate { collation, .. } => {
+                unsupported(format!("collation {:?}", parts_of(collation)?.join(".")))
             }
             Syntax::Tuple(fields) => Ok(Expr::call("struct", self.exprs(fields)?)),
             Syntax::Array(ast::Array { elem, named: _ }) => Ok(Kind::Array.of(self.exprs(elem)?)),

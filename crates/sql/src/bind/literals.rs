@@ -21,6 +21,15 @@ pub(super) fn value(value: &Value, dialect: Dialect) -> Result<Expr> {
     Ok(match value {
         Value::Null => Expr::NULL,
         Value::Boolean(truth) => Literal::Boolean(*truth).into(),
+        Value::Number(text, _) if let Some(digits) = text.strip_prefix("0x") => {
+            return match (dialect, u128::from_str_radix(digits, 16)) {
+                (Dialect::Postgresql, Ok(number)) => {
+                    self::value(&Value::Number(number.to_string(), false), dialect)
+                }
+                (Dialect::Postgresql, Err(_)) => invalid(format!("invalid number {text}")),
+                _ => self::value(&Value::HexStringLiteral(digits.to_owned()), dialect),
+            };
+        }
         // A long number is the value of a parameter, and a `bigint`.
         Value::Number(text, false) if dialect == Dialect::Postgresql => {
             super::dialect::number(text).map_or_else(|| number(text), |it| Ok(it.into()))?
@@ -62,7 +71,7 @@ impl Binder<'_> {
     /// Records what typing needs to know of a literal: the digits of a double, or a parameter.
     pub(super) fn note_literal(&mut self, written: &Value) -> Result<()> {
         let text = match written {
-            Value::Number(text, _) => text,
+            Value::Number(text, _) if !text.starts_with("0x") => text,
             Value::Placeholder(_) => {
                 self.columns.note_parameter();
                 return Ok(());

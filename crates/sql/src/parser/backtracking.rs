@@ -12,6 +12,7 @@ use sqlparser::dialect::{Dialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 
+use super::expressions;
 use super::tokens::DIALECT;
 
 const ATTEMPTS_MIN: usize = 200_000;
@@ -51,9 +52,25 @@ impl Dialect for Bounded {
         supports_comma_separated_trim supports_xml_expressions supports_comment_optimizer_hint
     }
 
-    fn parse_prefix(&self, _parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
-        let left = ATTEMPTS_LEFT.replace(ATTEMPTS_LEFT.get().saturating_sub(1));
-        (left == 0).then_some(Err(ParserError::RecursionLimitExceeded))
+    fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
+        match ATTEMPTS_LEFT.replace(ATTEMPTS_LEFT.get().saturating_sub(1)) {
+            0 => Some(Err(ParserError::RecursionLimitExceeded)),
+            _ => expressions::prefix(parser),
+        }
+    }
+
+    fn parse_infix(
+        &self,
+        parser: &mut Parser<'_>,
+        operand: &Expr,
+        _precedence: u8,
+    ) -> Option<Result<Expr, ParserError>> {
+        expressions::infix(parser, operand)
+    }
+
+    fn is_column_alias(&self, keyword: &Keyword, parser: &mut Parser<'_>) -> bool {
+        // In an `INSERT`, `ON CONFLICT` can follow a select list.
+        *keyword != Keyword::ON && DIALECT.is_column_alias(keyword, parser)
     }
 
     fn dialect(&self) -> TypeId {

@@ -14,7 +14,7 @@ const DEFINITIONS: [&str; 15] = [
     "CREATE", "ALTER", "DROP", "GRANT", "REVOKE", "TRUNCATE", "COMMENT", "ANALYZE", "VACUUM",
     "REINDEX", "RESTORE", "UNDROP", "PURGE", "PIN", "UNPIN",
 ];
-const SESSION: [&str; 21] = [
+const SESSION: [&str; 23] = [
     "BEGIN",
     "START",
     "COMMIT",
@@ -26,6 +26,8 @@ const SESSION: [&str; 21] = [
     "SET",
     "RESET",
     "DISCARD",
+    "PREPARE",
+    "EXECUTE",
     "DEALLOCATE",
     "DECLARE",
     "FETCH",

@@ -18,6 +18,7 @@ use crate::syntax::normalized;
 
 mod copy;
 mod fetch;
+mod prepared;
 
 pub use copy::{Copy, CopyColumns, CopyFormat, CopyRows, CopyTable};
 use copy::{copy, take_format};
@@ -87,6 +88,22 @@ pub enum Control {
     },
     /// `COPY`.
     Copy(Copy),
+    /// `PREPARE`.
+    Prepare {
+        /// The statement's name.
+        name: String,
+        /// The types of its first parameters, by their names in SQL.
+        types: Vec<String>,
+        /// Its text.
+        query: String,
+    },
+    /// `EXECUTE`.
+    Execute {
+        /// The statement's name.
+        name: String,
+        /// The text of each argument that is not NULL.
+        values: Vec<Option<String>>,
+    },
     /// `DEALLOCATE` of a prepared statement; of all without a name.
     Deallocate(Option<String>),
     /// `DISCARD`.
@@ -130,11 +147,12 @@ pub(super) fn read(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Erro
     let sets_constraints = 3 < count
         && words.is(1, "CONSTRAINTS")
         && words.which(count - 1, &["IMMEDIATE", "DEFERRED"]).is_some();
-    match words.which(0, &["ABORT", "SET", "LOCK", "CALL", "DO", "FETCH", "MOVE"]) {
+    match words.which(0, &["ABORT", "SET", "LOCK", "CALL", "DO", "FETCH", "MOVE", "PREPARE"]) {
         Some("ABORT") => Ok(Control::Rollback),
         Some("SET") if sets_constraints => Ok(Control::SetConstraints),
         Some("LOCK") if (1..count).any(is_shared) => Ok(Control::LockShared),
         Some("LOCK") => unsupported("locking a table; use BEGIN ISOLATION LEVEL SERIALIZABLE"),
+        Some("PREPARE") if words.is(1, "TRANSACTION") => unsupported("PREPARE TRANSACTION"),
         Some("CALL" | "DO") => unsupported("a stored procedure or DO block"),
         Some("FETCH" | "MOVE") => fetch::parse(tokens),
         _ => with_stack(count, || parsed(text, tokens)),
@@ -175,11 +193,14 @@ fn parsed(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
     }
 }
 
-/// Returns the positions of the query's tokens in `DECLARE .. FOR query` or `COPY (query)`.
+/// Returns the positions of the query's tokens in `DECLARE .. FOR`, `PREPARE .. AS` or `COPY (..)`.
 fn embedded_query(tokens: &[TokenWithSpan]) -> Option<Range<usize>> {
     let words = Cursor::new(tokens);
     if words.is(0, "DECLARE") {
         return Some((0..tokens.len()).find(|at| words.is(*at, "FOR"))? + 1..tokens.len());
+    }
+    if words.is(0, "PREPARE") {
+        return Some((0..tokens.len()).find(|at| words.is(*at, "AS"))? + 1..tokens.len());
     }
     if !words.is(0, "COPY") || tokens.get(1)?.token != Token::LParen {
         return None;
@@ -218,6 +239,10 @@ fn of_statement(text: &str, statement: Statement, query: &str) -> Result<Control
                 Ok(Control::Set { name, value: None, is_local: false })
             }
         },
+        Statement::Prepare { name, data_types, .. } => {
+            Ok(prepared::prepare(&name, &data_types, query))
+        }
+        Statement::Execute { .. } => prepared::execute(&statement),
         Statement::Deallocate { name, .. } => {
             let is_all = name.quote_style.is_none() && name.value.eq_ignore_ascii_case("all");
             Ok(Control::Deallocate((!is_all).then_some(name.value)))

@@ -1,5 +1,6 @@
 //! The standard grammar: sqlparser, with the token passes before it and the checks after it.
 
+use sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use sqlparser::ast::{self, ExprWithAlias, ObjectType};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -15,14 +16,19 @@ use super::{as_of, backtracking, limits, page_ranges, passwords, synonyms, write
 use crate::syntax::sources::Sources;
 use crate::syntax::version::MARKER;
 use crate::syntax::walk::WalkMut as _;
-use crate::syntax::{Relation, is_write};
+use crate::syntax::{Relation, is_write, normalized};
 
 /// The nesting at which sqlparser stops.
 const RECURSION_MAX: usize = 50;
 
 /// Parses tokens without whitespace as one statement.
 pub(super) fn statement(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
-    let ParsedQuery { explain, body } = tree(tokens)?;
+    let ParsedQuery { explain, mut body } = tree(tokens)?;
+    if explain.is_none()
+        && let Some(create) = selected_into(&mut body)
+    {
+        return Ok(Statement::CreateTable(Box::new(ParsedTable::of(create)?)));
+    }
     Ok(match body {
         _ if explain.is_none() && is_write(&body) => Statement::Write(Box::new(body)),
         _ if is_write(&body) || is_query(&body) => {
@@ -46,6 +52,19 @@ pub(super) fn statement(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> 
         }
         other => return Err(refusal(&other.to_string())),
     })
+}
+
+/// Returns the `CREATE TABLE AS` that a `SELECT INTO` stands for.
+fn selected_into(statement: &mut ast::Statement) -> Option<ast::CreateTable> {
+    let ast::Statement::Query(query) = statement else { return None };
+    let ast::SetExpr::Select(select) = query.body.as_mut() else { return None };
+    let ast::SelectInto { mut name, temporary, .. } = select.into.take()?;
+    for part in &mut name.0 {
+        if let ast::ObjectNamePart::Identifier(part) = part {
+            part.value = normalized(part);
+        }
+    }
+    Some(CreateTableBuilder::new(name).temporary(temporary).query(Some(query.clone())).build())
 }
 
 /// Unquoted names in `CREATE` are folded to lowercase.

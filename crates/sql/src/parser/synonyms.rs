@@ -8,15 +8,20 @@
 mod clauses;
 
 use crate::markers;
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
 /// The keywords that a name or an operand follows.
 const BEFORE_OPERAND: &str = "add all alter and as between by case column distinct drop else exists \
     from having ilike into join like not on or rename returning select set table then to update \
     using view when where with";
 
+/// The keywords that can follow the name of a table.
+const AFTER_TABLE: &str = "as cross except full group inner intersect join left limit natural on order \
+    returning right set union using where";
+
 /// Returns whether a token is one of some keywords.
-fn is(token: &Token, keywords: &str) -> bool {
+pub(super) fn is(token: &Token, keywords: &str) -> bool {
     matches!(token, Token::Word(word) if word.quote_style.is_none()
         && keywords.split(' ').any(|it| it.eq_ignore_ascii_case(&word.value)))
 }
@@ -91,10 +96,24 @@ fn synonym(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
             (1, Vec::new())
         }
         // No table inherits from another.
-        ([.., from], [only, Token::Word(_), Token::Period, ..])
-            if is(only, "only") && is(from, "from") =>
+        ([.., before], [only, name @ Token::Word(_), ..])
+            if is(only, "only")
+                && is(before, "from join update using")
+                && !is(name, AFTER_TABLE) =>
         {
             (1, Vec::new())
+        }
+        // Every table is logged, which is more than `UNLOGGED` promises.
+        ([first], [unlogged, table, ..])
+            if is(first, "create") && is(unlogged, "unlogged") && is(table, "table") =>
+        {
+            (1, Vec::new())
+        }
+        // Other databases reserve these names.
+        (_, [name @ Token::Word(own), next @ ..])
+            if is(name, "sample top") && !next.first().is_some_and(|it| begins_amount(it)) =>
+        {
+            (1, vec![Token::Word(Word { keyword: Keyword::NoKeyword, ..own.clone() })])
         }
         (_, [operator, Token::LParen, schema, Token::Period, name, Token::RParen, any, ..])
             if is(operator, "operator") && is(schema, "pg_catalog") && is(any, "all any some") =>
@@ -165,6 +184,11 @@ fn modifier(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
         }
         _ => return None,
     })
+}
+
+/// Returns whether a token could follow `TOP` or `SAMPLE` in another database.
+fn begins_amount(token: &Token) -> bool {
+    matches!(token, Token::Number(..) | Token::LParen) || is(token, "bernoulli block row system")
 }
 
 fn precedes_query(token: &Token) -> bool {

@@ -30,7 +30,37 @@ pub(super) fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>, Error> {
         column: error.location.column,
     })?;
     let tokens = if text.contains(L1_DISTANCE) { join_l1_operators(tokens) } else { tokens };
+    let tokens = with_plain_numbers(tokens);
     Ok(if tokens.iter().any(|it| signed(it).is_some()) { split_signs(tokens) } else { tokens })
+}
+
+/// Removes the underscores from numbers, and makes one token of each in base 2, 8 or 16. One in base
+/// 16 keeps its text, because the default dialect takes it for bytes.
+fn with_plain_numbers(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    tokens.dedup_by(|next, first| {
+        let (Token::Number(digits, _), Token::Word(word)) = (&mut first.token, &next.token) else {
+            return false;
+        };
+        let (radix, rest) = match word.value.split_at_checked(1) {
+            _ if digits != "0" || word.quote_style.is_some() => return false,
+            Some(("b" | "B", rest)) => (2, rest),
+            Some(("o" | "O", rest)) => (8, rest),
+            _ => return false,
+        };
+        let Ok(number) = u128::from_str_radix(&rest.replace('_', ""), radix) else { return false };
+        (*digits, first.span.end) = (number.to_string(), next.span.end);
+        true
+    });
+    for TokenWithSpan { token, span } in &mut tokens {
+        if let Token::Number(digits, _) = token {
+            digits.retain(|it| it != '_');
+        } else if let Token::HexStringLiteral(digits) = token
+            && span.end.column.wrapping_sub(span.start.column) == digits.len() as u64 + 2
+        {
+            *token = Token::Number(format!("0x{}", digits.replace('_', "")), false);
+        }
+    }
+    tokens
 }
 
 /// Returns the operator and the sign of `>=-` or the like, which the tokenizer takes for one.

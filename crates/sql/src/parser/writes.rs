@@ -3,7 +3,7 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::markers::{NOTHING, OVERRIDING};
+use crate::markers::{ELEMENT, NOTHING, OVERRIDING};
 
 use super::cursor::Cursor;
 
@@ -21,6 +21,7 @@ pub(super) fn adapt(tokens: &mut Vec<TokenWithSpan>) {
     let words = Cursor::new(tokens);
     edits.extend(super::markers::edits(&words).into_iter().chain(weak_locks(&words)));
     edits.extend((1..tokens.len()).filter_map(|at| overriding(Cursor { tokens, at })));
+    edits.extend(assigned_elements(&words));
     edits.sort_by_key(|edit| edit.0);
     for (at, count, new) in edits.into_iter().rev() {
         let span = tokens[at].span;
@@ -44,6 +45,34 @@ fn overriding(mut words: Cursor<'_>) -> Option<Edit> {
         Token::RParen => (at - 1, 4, vec![Token::Comma, column, Token::RParen]),
         _ => (at, 3, vec![Token::LParen, column, Token::RParen]),
     })
+}
+
+/// Moves the subscript of each target of `SET` behind its `=`: see [`ELEMENT`].
+fn assigned_elements(words: &Cursor<'_>) -> Vec<Edit> {
+    let token = |at: usize| words.tokens.get(at).map(|it| &it.token);
+    let (mut edits, mut depth, mut list_depth, mut subscript) = (Vec::new(), 0, None, None);
+    for at in 2..words.tokens.len() {
+        let own = &words.tokens[at].token;
+        if *own == Token::LBracket
+            && list_depth == Some(depth)
+            && (words.is(at - 2, "SET") || token(at - 2) == Some(&Token::Comma))
+        {
+            subscript = Some(at);
+        }
+        depth += i32::from(matches!(own, Token::LParen | Token::LBracket));
+        depth -= i32::from(matches!(own, Token::RParen | Token::RBracket));
+        if let Some(start) = subscript.take_if(|_| list_depth == Some(depth))
+            && token(at + 1) == Some(&Token::Eq)
+        {
+            edits.push((start, 1, vec![Token::Eq, Token::make_keyword(ELEMENT), Token::LParen]));
+            edits.push((at, 2, vec![Token::RParen, Token::make_keyword("OR")]));
+        }
+        let ends = words.which(at, &["FROM", "RETURNING", "WHERE"]).is_some()
+            && !words.is(at - 1, "DISTINCT");
+        list_depth = list_depth.filter(|it| *it < depth || (*it == depth && !ends));
+        list_depth = list_depth.or(words.is(at, "SET").then_some(depth));
+    }
+    edits
 }
 
 /// Makes each weaker row lock the next stronger one.

@@ -93,7 +93,9 @@ fn common(values: &[Value]) -> SqlType {
             }
             (Kind::Parameter(_), own)
                 if own.is_text()
-                    && values.iter().any(|it| !is_parameter(it) && it.own.is_text()) =>
+                    && values.iter().any(|it| {
+                        !is_parameter(it) && (it.own.is_text() || it.own.is_nested())
+                    }) =>
             {
                 untyped.push(None);
             }
@@ -119,24 +121,6 @@ fn are_related(one: &DataType, other: &DataType) -> bool {
     families.iter().any(|is_member| is_member(one) && is_member(other))
 }
 
-/// Casts numbers, times and strings to their common type, and returns that.
-fn cast_to_common(values: &mut [Value]) -> SqlType {
-    let own = common(values);
-    let to = own.data_type();
-    if to.is_string() || to.is_null() || to.is_nested() {
-        return own;
-    }
-    let own = if to.is_numeric() { numbers::derived(&to, values) } else { own };
-    for value in values {
-        if (value.own == SqlType::Unknown && value.expr != Expr::NULL)
-            || are_related(&value.data_type(), &to)
-        {
-            value.cast_to(&to);
-        }
-    }
-    own
-}
-
 /// Reads the strings among some values as the first number, as a list or a call requires.
 pub(super) fn read_as_numbers(values: &mut [Value]) {
     let is_mixed = has(values, Class::String) && !has(values, Class::Other);
@@ -147,6 +131,34 @@ pub(super) fn read_as_numbers(values: &mut [Value]) {
 }
 
 impl Types<'_> {
+    /// Casts numbers, times and strings to their common type, and returns that.
+    fn cast_to_common(&self, values: &mut [Value]) -> SqlType {
+        let own = common(values);
+        let to = own.data_type();
+        if let Some(format) = own.format().filter(|_| self.is_postgresql()) {
+            for value in &mut *values {
+                if let Some(Ok(text)) = value.string().map(|it| canonical_text(it, format)) {
+                    *value = Value::text(text);
+                }
+            }
+        }
+        if 0 < own.depth() {
+            values.iter_mut().filter(|it| is_parameter(it)).for_each(|it| it.cast_to(&to));
+        }
+        if to.is_string() || to.is_null() || to.is_nested() {
+            return own;
+        }
+        let own = if to.is_numeric() { numbers::derived(&to, values) } else { own };
+        for value in values {
+            if (value.own == SqlType::Unknown && value.expr != Expr::NULL)
+                || are_related(&value.data_type(), &to)
+            {
+                value.cast_to(&to);
+            }
+        }
+        own
+    }
+
     /// Gives the results of an expression their common type. Also returns whether that is a decimal
     /// which stands for a double.
     fn unify(&self, values: &mut [Value]) -> (SqlType, bool) {
@@ -164,7 +176,7 @@ impl Types<'_> {
         let is_double = numbers::unify(values);
         times::unify(values);
         vectors::unify(values);
-        (cast_to_common(values), is_double)
+        (self.cast_to_common(values), is_double)
     }
 
     /// Gives the values of one column their common type. Without a decimal, a fraction is a double.
@@ -215,7 +227,7 @@ impl Types<'_> {
             false => {
                 times::unify(&mut elements);
                 vectors::unify(&mut elements);
-                cast_to_common(&mut elements)
+                self.cast_to_common(&mut elements)
             }
         };
         let own = self.of_mixed(Call::named("make_array", elements.len()), &elements, own);
@@ -266,7 +278,9 @@ impl Types<'_> {
             return args.first().map_or(SqlType::Unknown, Value::resolved);
         };
         let mut both = [value.take(), default.take()];
-        let own = (!has(&both, Class::Float)).then(|| self.unify_column(&mut both));
+        // In the default dialect, an integer keeps its type.
+        let is_kept = !self.is_postgresql() && both.iter().all(|it| it.class() == Class::Integer);
+        let own = (!has(&both, Class::Float) && !is_kept).then(|| self.unify_column(&mut both));
         numbers::widen_for_default(&mut both);
         [*value, *default] = both;
         // The default is cast to the type of the value.

@@ -234,6 +234,12 @@ impl Types<'_> {
                 let function = format!("bytea_{}", call.name);
                 return self.call_of(&function, std::mem::take(args)).map(Some);
             }
+            ("to_timestamp", [seconds])
+                if self.is_postgresql()
+                    && (seconds.own.is(DataType::is_numeric) || seconds.decimal().is_some()) =>
+            {
+                return Ok(Some(super::times::since_epoch(seconds.take())));
+            }
             ("generate_series", all) if !call.is_array => {
                 return match self.series(all) {
                     true => self.call_of("numeric_series", std::mem::take(args)).map(Some),
@@ -265,9 +271,6 @@ impl Types<'_> {
             ("abs" | "cbrt" | "exp" | "ln" | "log" | "log10" | "power" | "sqrt", all)
             | ("ceil" | "floor" | "round", all @ [_]) => {
                 return all.iter_mut().for_each(|it| it.read_as(&DataType::Float64));
-            }
-            ("to_timestamp", [seconds]) if is_number(seconds) => {
-                seconds.read_as(&DataType::Float64)
             }
             ("round" | "trunc", [value, _]) if value.string().is_some() && is_number(value) => {
                 value.make_exact()

@@ -10,7 +10,7 @@ use sqlparser::ast::BinaryOperator as Op;
 use super::Types;
 use super::value::{Class, Value, has};
 use crate::decimal::Decimal;
-use crate::expr::{Evaluator, Expr, Internal, Kind, Unary};
+use crate::expr::{Evaluator, Expr, Internal, Kind, Literal, Unary};
 use crate::sql_type::SqlType;
 
 /// The most digits of a decimal of 128 bits, and of 256.
@@ -186,7 +186,10 @@ pub(super) fn unify(values: &mut [Value]) -> bool {
     }
     let (has_float, has_exact) = (has(values, Class::Float), has(values, Class::Exact));
     if has_float || has(values, Class::Approximate) {
-        if has_float == has_decimal {
+        // Such a literal has too many digits for a decimal.
+        let has_long =
+            values.iter().any(|it| matches!(it.expr.kind, Kind::Literal(Literal::Double(_))));
+        if has_float == has_decimal || (has_long && has_decimal) {
             to_doubles(values);
         }
         return false;
@@ -281,7 +284,8 @@ impl Types<'_> {
     /// Types `+`, `-`, `*`, `/` or `%` between numbers.
     pub(super) fn arithmetic(&self, op: &Op, mut sides: [Value; 2]) -> Value {
         let (has_decimal, has_exact) = (has(&sides, Class::Decimal), has(&sides, Class::Exact));
-        // Clients of released versions send a double for a parameter beside `price * 1.5`.
+        // Clients of released versions send a double for a parameter beside `price * 1.5`, and a
+        // `numeric` beside `rank() + 1`.
         let is_inexact = has(&sides, Class::Approximate) || (has_exact && self.is_for_parameters);
         if has(&sides, Class::Float) || is_inexact {
             if has_decimal {
@@ -292,6 +296,7 @@ impl Types<'_> {
         if !has_decimal && !has_exact {
             match *op == Op::Divide && sides.iter().any(|it| has_extract(&it.expr)) {
                 true => to_doubles(&mut sides),
+                false if self.is_for_parameters => {}
                 false => sides.iter_mut().for_each(Value::sign_count),
             }
             return apply(op, sides);

@@ -148,7 +148,16 @@ impl Coercion<'_> {
             _ => rel.inputs.iter_mut().try_for_each(|input| self.rel(input))?,
         }
         match &mut rel.op {
-            Op::Project(list) | Op::Extend(list) | Op::Window(list) => self.list(list)?,
+            Op::Project(list) | Op::Extend(list) => self.list(list)?,
+            Op::Window(calls) => {
+                self.list(calls)?;
+                let keys = self.computed_keys(calls);
+                if !keys.is_empty() {
+                    let shown = rel.columns();
+                    rel.inputs[0].add(Op::Extend, keys);
+                    *rel = rel.take().keep(shown);
+                }
+            }
             Op::Unnest(arrays) => {
                 for (id, array) in arrays {
                     self.columns[*id].sql_type = self.converted(array, |_, _| {})?.element();
@@ -195,19 +204,44 @@ impl Coercion<'_> {
         Ok(())
     }
 
+    /// Replaces the sort keys of windows that are sums by columns, and returns those. An engine may
+    /// fail to see that rows are sorted by a date plus a column.
+    fn computed_keys(&mut self, calls: &mut [Computed]) -> Vec<Computed> {
+        let mut list: Vec<Computed> = Vec::new();
+        for (_, Expr { kind, args }) in calls {
+            let Kind::Window(call) = kind else { continue };
+            let keys = args.iter_mut().rev().take(call.order.len());
+            for key in keys.filter(|it| {
+                !it.is_constant() && it.any(&mut |part| matches!(part.kind, Kind::Binary(_)))
+            }) {
+                let known = list.iter().find(|it| it.1 == *key).map(|it| it.0);
+                let id = known.unwrap_or_else(|| self.columns.hidden("key"));
+                let value = std::mem::replace(key, id.into());
+                list.extend(known.is_none().then_some((id, value)));
+            }
+        }
+        list
+    }
+
     fn values(&mut self, columns: &[ColumnId], rows: &mut [Vec<Expr>]) -> Result<()> {
         for (nth, id) in columns.iter().enumerate() {
             let cells = rows.iter_mut().map(|row| self.value(row[nth].take()));
             let mut cells = cells.collect::<Result<Vec<_>>>()?;
             read_as_numbers(&mut cells);
-            // Stored views have the digits of a double for a fraction beside a decimal.
-            if has(&cells, Class::Decimal) && !self.types().is_postgresql() {
+            if self.types().is_postgresql() {
+                cells.iter_mut().for_each(|it| it.own = it.own.clone().settled());
+            } else if has(&cells, Class::Decimal) {
+                // Stored views have the digits of a double for a fraction beside a decimal.
                 for cell in cells.iter_mut().filter(|it| it.own.is(DataType::is_floating)) {
                     let to = numbers::Digits::of(&cell.data_type()).decimal(numbers::NARROW);
                     numbers::cast_exactly(std::slice::from_mut(cell), &to);
                 }
             }
-            self.columns[*id].sql_type = self.types().unify_column(&mut cells);
+            let common = self.types().unify_column(&mut cells);
+            // Text beside a number is read as one.
+            let number = cells.iter().map(|it| &it.own).find(|it| it.is(DataType::is_numeric));
+            self.columns[*id].sql_type =
+                number.filter(|_| common.is_text()).cloned().unwrap_or(common);
             rows.iter_mut().zip(cells).for_each(|(row, cell)| row[nth] = cell.expr);
         }
         Ok(())

@@ -51,7 +51,6 @@ impl Types<'_> {
     /// Types a mathematical function of the catalog. Returns `None` for any other.
     pub(super) fn mathematical(&self, call: &Call, args: &mut Vec<Value>) -> Option<Value> {
         let name = call.name.as_str();
-        let is_numeric = has(args, Class::Decimal) && !has(args, Class::Float);
         match name {
             "abs" | "ceil" | "floor" | "round" | "trunc" if (1..=2).contains(&args.len()) => {
                 if let Some(result) = self.rounding(call, args) {
@@ -94,8 +93,7 @@ impl Types<'_> {
         let function = function.or((name == "power" && args.len() == 2).then_some("power"));
         let function = Internal::FloatFunction(function.filter(|_| is_checked)?);
         let doubles = args.drain(..).map(|it| it.cast(&DataType::Float64));
-        let result = Value::internal(function, doubles, DataType::Float64);
-        Some(if is_numeric { Value { own: SqlType::APPROXIMATE, ..result } } else { result })
+        Some(Value::internal(function, doubles, DataType::Float64))
     }
 
     fn rounding(&self, call: &Call, args: &mut Vec<Value>) -> Option<Value> {

@@ -146,6 +146,17 @@ pub(super) fn unify(values: &mut [Value]) {
     values.iter_mut().for_each(|it| it.cast_to(&DataType::Timestamp(unit, zone.clone())));
 }
 
+/// Returns the instant some seconds after the start of 1970.
+pub(super) fn since_epoch(mut seconds: Value) -> Value {
+    seconds.make_exact();
+    let per_second =
+        Literal::Integer(nanos_per(TimeUnit::Second) / nanos_per(TimeUnit::Microsecond));
+    let seconds =
+        if seconds.class() == Class::Float { seconds.cast(&DataType::Float64) } else { seconds };
+    let micros = numbers::apply(&Op::Multiply, [seconds, per_second.into()]).cast(&DataType::Int64);
+    micros.cast(&DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into())))
+}
+
 /// Makes a time of day the span since midnight.
 pub(super) fn time_to_span(value: &mut Value) {
     if value.own.is(is_time) {

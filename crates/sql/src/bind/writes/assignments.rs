@@ -142,6 +142,18 @@ fn row_values(row: &Syntax) -> Result<Vec<&Syntax>> {
     }
 }
 
+/// Returns the subscript and the value of an assignment that has [`markers::ELEMENT`].
+fn assigned_element(written: &Syntax) -> Option<(&Syntax, Syntax)> {
+    let Syntax::BinaryOp { left, op: op @ ast::BinaryOperator::Or, right } = written else {
+        return None;
+    };
+    if let Some([index]) = markers::arguments(left, markers::ELEMENT).as_deref() {
+        return Some((index, right.as_ref().clone()));
+    }
+    let (index, first) = assigned_element(left)?;
+    Some((index, Syntax::BinaryOp { left: first.into(), op: op.clone(), right: right.clone() }))
+}
+
 fn check_count(columns: usize, values: usize) -> Result<()> {
     match columns == values {
         true => Ok(()),
@@ -192,9 +204,34 @@ impl Binder<'_> {
             self.check_assignable(target, column.name(), overrides)?;
         }
         let clause = Clause { allows_windows: true, ..Clause::plain("an assignment") };
+        if let Some((index, value)) = assigned_element(&written) {
+            let whole =
+                target.qualifier.iter().chain([column.name()]).map(ast::Ident::new).collect();
+            let operands = [&Syntax::CompoundIdentifier(whole), index, &value];
+            let operands = self.within(clause, |binder| binder.exprs(operands))?;
+            return Ok((column.name().clone(), self.with_element(operands)?));
+        }
         let mut value = self.with_default_reserved(|binder| binder.expr_in(clause, &written))?;
         self.keep_exact(&mut value, column);
         Ok((column.name().clone(), value))
+    }
+
+    /// Returns an array or a document with another value at a subscript, from those three.
+    fn with_element(&self, mut operands: Vec<Expr>) -> Result<Expr> {
+        match self.type_of(&operands[0]) {
+            own if own.is_document() => Ok(Expr::call("jsonb_assign", operands)),
+            own if own.depth() == 1 => {
+                let element = own.element();
+                operands[2] = match element.format() {
+                    Some(to) => Kind::Format { to, is_array: false }.of([operands[2].take()]),
+                    None => operands[2].take().cast(element.data_type()),
+                };
+                Ok(Expr::call("array_assign", operands))
+            }
+            _ => unsupported(
+                "a subscript of this column in SET; it takes jsonb, and arrays of one dimension",
+            ),
+        }
     }
 
     fn default_of(&mut self, target: &Target, column: &FieldRef) -> Result<Syntax> {

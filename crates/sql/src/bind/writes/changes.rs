@@ -111,7 +111,8 @@ impl Binder<'_> {
             Some(set) => (ActionKind::Update, self.assignments(target, set, false)?),
             None => (ActionKind::Delete, Assigned::default()),
         };
-        let others = Others::After(rows.scope.without_first());
+        let (others, has_new) = (rows.scope.without_first(), set.is_some());
+        let others = Others::After { others, old: has_new.then(|| old.clone()), has_new };
         let list = search.returning.map(|it| self.returned(target, it, &others)).transpose()?;
         let captured = Vec::from_iter(list.iter().flat_map(|it| it.captured(None)));
         let (actions, is_joined) = (vec![(kind, assigned)], !search.others.is_empty());

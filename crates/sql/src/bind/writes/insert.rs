@@ -77,7 +77,7 @@ impl Binder<'_> {
             Some(_) => return unsupported("ON DUPLICATE KEY UPDATE; use ON CONFLICT"),
         };
         let returning = returning.as_ref().map(|items| {
-            let others = Others::After(Scope::default());
+            let others = Others::After { others: Scope::default(), old: None, has_new: true };
             let list = self.nested(|binder| binder.returned(&target, items, &others))?;
             self.returning(&target, list, None)
         });

@@ -22,7 +22,13 @@ use crate::statement::{Changes, RETURNED_TABLE, Returning};
 /// The other tables of a write, and where `*` has them beside the target.
 pub(super) enum Others {
     Before(Scope),
-    After(Scope),
+    /// The returned row is also `new` with `has_new`, and else `old`. With both, `old` has these
+    /// columns.
+    After {
+        others: Scope,
+        old: Option<Vec<ColumnId>>,
+        has_new: bool,
+    },
 }
 
 /// The bound list.
@@ -86,8 +92,19 @@ impl Binder<'_> {
         let row = own.columns.clone();
         self.level().scope = match others {
             Others::Before(others) => others.clone().beside(&own),
-            Others::After(others) => own.beside(others),
+            Others::After { others, .. } => own.beside(others),
         };
+        if let Others::After { old, has_new, .. } = others {
+            let old = old.clone().or_else(|| (!has_new).then(|| row.clone()));
+            for (name, columns) in [("old", old), ("new", has_new.then(|| row.clone()))] {
+                let tables = &mut self.level().scope.tables;
+                if let Some(columns) = columns
+                    && tables.iter().all(|it| it.name.last().is_none_or(|own| own != name))
+                {
+                    tables.extend(Scope::of_table(vec![name.to_owned()], columns).tables);
+                }
+            }
+        }
         self.level().preferred.clone_from(&row);
         let clause = Clause::plain("RETURNING").with_sets();
         self.level().items = self.within(clause, |binder| binder.select_list(list, true, &[]))?;
