@@ -38,8 +38,9 @@ impl Calls {
         check(&script, &request)?;
         let state = (self, request, script.into_iter());
         let results = stream::try_unfold(state, move |(calls, request, mut script)| async move {
-            let Some(statement) = script.next() else { return Ok(None) };
-            let result = until(limit, calls.run_statement(statement, &request, limit)).await?;
+            let Some((statement, class)) = script.next() else { return Ok(None) };
+            let result =
+                until(limit, calls.run_statement(statement, class, &request, limit)).await?;
             Ok(Some((result, (calls, request, script))))
         });
         Ok(results.boxed())
@@ -47,7 +48,8 @@ impl Calls {
 
     async fn run_statement(
         &self,
-        (statement, class): (Statement, Class),
+        statement: Statement,
+        class: Class,
         request: &v1::RunSqlRequest,
         limit: Duration,
     ) -> Result<v1::SqlResult, Status> {

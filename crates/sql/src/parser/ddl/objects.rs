@@ -177,7 +177,7 @@ pub(crate) fn alter_system(words: &mut Cursor<'_>) -> Result<Statement, Error> {
 pub(crate) fn alter(words: &mut Cursor<'_>) -> Result<Option<Statement>, Error> {
     if words.is(words.at + 2, "OWNER") && words.take("SCHEMA") {
         let name = vec![words.ident()?];
-        return owner(words, ("ALTER SCHEMA", false), name).map(|it| Some(Statement::Ddl(it)));
+        return owner(words, "ALTER SCHEMA", false, name).map(|it| Some(Statement::Ddl(it)));
     }
     let kinds = [
         ("TABLE", ObjectKind::Table),
@@ -192,7 +192,7 @@ pub(crate) fn alter(words: &mut Cursor<'_>) -> Result<Option<Statement>, Error> 
         (words.is(words.at + 2, "OWNER") || words.is(words.at + 4, "OWNER")) && words.take("ONLY");
     let Ok(name) = words.name() else { return Ok(None) };
     let ddl = if words.is(words.at, "OWNER") {
-        owner(words, (kind.statement(), if_exists), name)?
+        owner(words, kind.statement(), if_exists, name)?
     } else if kind == ObjectKind::Table
         && let Some(clause) = LayoutClause::read_action(words)?
     {
@@ -223,7 +223,8 @@ pub(crate) fn alter(words: &mut Cursor<'_>) -> Result<Option<Statement>, Error> 
 
 fn owner(
     words: &mut Cursor<'_>,
-    (statement, if_exists): (&'static str, bool),
+    statement: &'static str,
+    if_exists: bool,
     name: Vec<Ident>,
 ) -> Result<ParsedDdl, Error> {
     words.expect("OWNER").and_then(|()| words.expect("TO")).and_then(|()| words.ident())?;
