@@ -12,7 +12,6 @@ use std::time::Duration;
 use datafusion::arrow::datatypes::SchemaRef;
 use tokio::sync::oneshot;
 
-use alluvium_sql::parser::keyed::KeyFilter;
 use alluvium_sql::syntax::SYSTEM;
 use alluvium_state_machine::Previewed;
 use alluvium_state_machine::record::DatasetRecord;
@@ -25,7 +24,6 @@ use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
 use crate::cache::pinned_files::Pins;
 use crate::cache::results::ResultCache;
-use crate::cache::shapes::ByShape;
 use crate::cache::sketches::Sketches;
 use crate::cancellation::CancelFlag;
 use crate::distributed::cluster::Hub;
@@ -39,7 +37,6 @@ use crate::exec::{registry, runner};
 use crate::key_lookup::KeyCaches;
 use crate::metrics::{CacheReads, Seconds};
 use crate::plan::Planner;
-use crate::plan::row_plan::RowPlan;
 use crate::plan::session::SharedSession;
 use crate::request::{CancelToken, QueryRequest};
 use crate::scope::QueryScope;
@@ -48,7 +45,6 @@ use crate::snapshot::uncommitted::Pending;
 use crate::snapshot::{DatasetAt, SharedView};
 use crate::sources::Sources;
 use crate::spill::SpillDirectory;
-use crate::statement::describe::Described;
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
 use crate::tombstones::Resolver;
@@ -124,9 +120,6 @@ pub struct QueryEngine {
     key_caches: Arc<KeyCaches>,
     file_statistics: Arc<FileStatistics>,
     sketches: Arc<Sketches>,
-    /// `None` for a lookup that needs a whole plan.
-    row_plans: Arc<ByShape<Option<Arc<RowPlan>>>>,
-    descriptions: Arc<ByShape<Described>>,
     pins: Arc<Pins>,
     results: Arc<ResultCache>,
     cache_reads: CacheReads,
@@ -208,7 +201,7 @@ impl QueryEngine {
             session,
             hub: Arc::new(Hub::new(full)),
             formulas: Default::default(),
-            generic_plans: ByShape::default(),
+            statements: Default::default(),
             file_opener: Default::default(),
         });
         let queries = Arc::new(RunningQueries::new(Arc::clone(&planner.sources.clock)));
@@ -228,8 +221,6 @@ impl QueryEngine {
             delta_rows,
             file_statistics: Arc::new(FileStatistics::new()),
             sketches: Arc::new(Sketches::new()),
-            row_plans: Arc::default(),
-            descriptions: Arc::default(),
             pins,
             results,
             cache_reads,
@@ -283,7 +274,7 @@ impl QueryEngine {
             sql.sql().require_offsets()?;
         }
         // A lookup does not pay for choosing a lane, unless it has to be planned after all.
-        let filter = sql.written().and_then(KeyFilter::of_query).filter(|_| !is_monitoring(sql));
+        let filter = self.key_query(sql).filter(|_| !is_monitoring(sql));
         let chosen = filter.is_none().then(|| self.lane_of(sql));
         let lane = chosen.unwrap_or(&self.streaming);
         let default = Duration::from_millis(self.config.default_timeout_ms);

@@ -21,6 +21,9 @@ pub mod fuzz;
 // DML, DDL, `GRANT` and other changes; prepared statements.
 mod statement;
 
+// The statements that run without a plan of their own.
+mod keyed;
+
 // From the text of a query to a running plan.
 mod plan;
 
@@ -153,6 +156,7 @@ pub use exec::statistics::StatementTimer;
 pub use exec::stream::QueryStream;
 pub use identity::table_reference;
 pub use key_lookup::LOOKUP_UNSEALED_ROWS_MAX;
+pub use keyed::{KeyUpdate, KeyWrite, LiteralInsert};
 pub use metrics::{CacheBytes, CacheReads, Events, Seconds, Timings, seconds};
 pub use mode::{Distribution, SqlMode, TextStyle};
 pub use plan::formula::Formula;
@@ -178,8 +182,6 @@ pub use statement::describe::Described;
 pub use statement::history::{HistoryStatement, Restore};
 pub use statement::index::tuning::{EVALUATION_COLUMNS, evaluated_key};
 pub use statement::index::{IndexStatement, Missed};
-pub use statement::key_update::KeyUpdate;
-pub use statement::literal_insert::LiteralInsert;
 pub use statement::scans::Scan;
 pub use statement::view_sql::NewView;
 pub use statement::writes::{Modification, NewRows, Returning, Step, Work};

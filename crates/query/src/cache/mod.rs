@@ -6,5 +6,5 @@ pub(crate) mod log_rows;
 pub(crate) mod lru;
 pub(crate) mod pinned_files;
 pub(crate) mod results;
-pub(crate) mod shapes;
 pub(crate) mod sketches;
+pub(crate) mod statements;

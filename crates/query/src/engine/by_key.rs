@@ -1,6 +1,7 @@
 //! Runs statements on one key without a session: on the caller's thread if what they read is cached
 //! and they compute nothing, and otherwise on a query thread.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
@@ -8,42 +9,74 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{FutureExt as _, stream};
 
-use alluvium_sql::parser::Sql;
-use alluvium_sql::parser::keyed::{Conditions, KeyFilter, NamedKey, Omitted};
+use alluvium_sql::parser::Template;
 use alluvium_state_machine::catalog::declared_types;
 use alluvium_types::Object;
 
 use super::QueryEngine;
-use crate::cache::shapes::Shape;
+use crate::cache::statements::Key;
 use crate::cancellation::CancelOnDrop;
 use crate::exec::runner;
 use crate::key_lookup::{Lookup, Miss};
+use crate::keyed::{KeyFilter, KeyUpdate, KeyWrite, NamedKey, filter_of};
 use crate::name_lookup::{TableOrView, qualify};
 use crate::plan::row_plan::RowPlan;
 use crate::request::QueryRequest;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 use crate::sql::Statement;
-use crate::statement::key_update::KeyUpdate;
+use crate::statement::describe::Described;
 
 /// What a lookup that reads files takes of the memory of streaming queries.
 const LOOKUP_BYTES: usize = 32 * 1024 * 1024;
 
+/// A query of one table.
+pub(super) type KeyQuery<'a> = (Template<'a>, Arc<KeyFilter>);
+
+/// `None` for a lookup that needs a whole plan.
+type Compiled = Option<Arc<RowPlan>>;
+
 impl QueryEngine {
+    /// Returns a write that may need no plan. Nothing is read but the statement cache.
+    #[must_use]
+    pub fn key_write(&self, sql: &Statement) -> Option<KeyWrite> {
+        KeyWrite::of(sql, &self.planner.statements)
+    }
+
+    /// Returns a query of one table, if it has a constant that may be a key.
+    pub(super) fn key_query<'a>(&self, sql: &'a Statement) -> Option<KeyQuery<'a>> {
+        let template = sql.written()?.template().filter(|it| !it.constants.is_empty())?;
+        filter_of(&template, &self.planner.statements).map(|filter| (template, filter))
+    }
+
+    /// Returns the cache key for the description of a query, if it reads one table.
+    pub(super) fn description_key(
+        &self,
+        sql: &Statement,
+        scope: &QueryScope,
+    ) -> Option<Key<Described>> {
+        let template = sql.written().filter(|it| !it.is_change())?.template()?;
+        let filter = filter_of(&template, &self.planner.statements)?;
+        let table = table_of(&filter, scope)?;
+        let key = filter.key(&table.schema, &template.constants);
+        cache_key(&template, &key.map(|it| it.slots).unwrap_or_default(), &table, scope)
+    }
+
     /// Returns the result, or `None` if the statement has to be planned.
     pub(super) async fn select_by_key(
         &self,
         sql: &Statement,
-        filter: Option<KeyFilter>,
+        query: Option<KeyQuery<'_>>,
         scope: &Arc<QueryScope>,
     ) -> Option<SendableRecordBatchStream> {
-        let (filter, sql) = (filter.filter(|_| scope.allows_indexes())?, sql.written()?);
-        let dataset = table_of(&filter, scope)?;
-        let NamedKey { encoded, conditions } = filter.key(&dataset.schema)?;
-        let (shape, keys) = (shape_over(sql, &conditions, &dataset, scope)?, vec![encoded]);
-        let plan = match self.row_plans.get(&shape) {
+        let query = query.filter(|_| scope.allows_indexes())?;
+        let (template, filter) = &query;
+        let dataset = table_of(filter, scope)?;
+        let NamedKey { encoded, slots } = filter.key(&dataset.schema, &template.constants)?;
+        let (key, keys) = (cache_key(template, &slots, &dataset, scope)?, vec![encoded]);
+        let plan = match self.planner.statements.get::<Compiled>(&key) {
             Some(plan) => Option::clone(&plan),
-            None => self.compile((sql, &conditions), shape, &dataset, scope).boxed().await,
+            None => self.compile((sql, &query), slots, key, &dataset, scope).boxed().await,
         }?;
         let rows = self.look_up(scope, &dataset, &keys, &plan.columns).await?;
         let result = if plan.computes && !rows.is_empty() {
@@ -64,18 +97,20 @@ impl QueryEngine {
     /// Compiles a query without its key, and caches the plan or its absence.
     async fn compile(
         &self,
-        (sql, conditions): (&Sql, &Conditions),
-        shape: Shape,
+        (sql, (template, filter)): (&Statement, &KeyQuery<'_>),
+        slots: Vec<usize>,
+        exact: Key<Compiled>,
         table: &DatasetAt,
         query: &QueryScope,
-    ) -> Option<Arc<RowPlan>> {
+    ) -> Compiled {
         // Other values rarely help, and to try each would plan every run twice.
-        let general = Shape::new(sql, Omitted::ConditionsAndValues(conditions), table, &query.mode);
-        if self.row_plans.get(&general).is_some_and(|plan| plan.is_none()) {
+        let (cache, mut general) = (&self.planner.statements, Key::over(table, &query.mode));
+        template.hash_without(&slots, false, &mut general);
+        if cache.get::<Compiled>(&general).is_some_and(|plan| plan.is_none()) {
             return None;
         }
-        let (sql, requester) =
-            (Statement::from(sql.without(conditions)), (query.rights.clone(), query.user.clone()));
+        let (sql, filter) = (sql.clone(), Arc::clone(filter));
+        let requester = (query.rights.clone(), query.user.clone());
         let scope = self.scope(query.at, &query.pending, requester).ok()?;
         let scope = Arc::new(QueryScope { mode: query.mode.clone(), ..scope });
         // The cached plan holds this cancellation flag, which is set below. An expensive function
@@ -83,15 +118,13 @@ impl QueryEngine {
         let stop = CancelOnDrop(scope.stop.clone());
         let (planner, key, memory_bytes) =
             (Arc::clone(&self.planner), table.key(), self.config.memory_bytes);
-        let work = move || async move { planner.row_plan((&sql, key), &scope, memory_bytes) };
+        let work = move || async move {
+            planner.row_plan((&filter.without(sql.sql(), &slots)?, key), &scope, memory_bytes)
+        };
         let plan = self.plan(&self.streaming, work).await.ok()?.map(Arc::new);
         drop(stop);
         let bytes = plan.as_ref().map_or(0, |it| it.constant_bytes + it.schema.fields().size());
-        self.row_plans.put(
-            if plan.is_some() { shape } else { general },
-            Arc::new(plan.clone()),
-            bytes,
-        );
+        cache.put(if plan.is_some() { exact } else { general }, plan.clone(), bytes);
         plan
     }
 
@@ -119,7 +152,7 @@ impl QueryEngine {
     ) -> Option<RecordBatch> {
         let requester = (request.rights.clone(), request.user.clone());
         let scope = Arc::new(self.scope(request.at, &request.pending, requester).ok()?);
-        let dataset = table_of(&update.0.filter, &scope)
+        let dataset = table_of(update.filter(), &scope)
             .filter(|it| it.name() == update.table() && !it.has_formats())?;
         let key = [update.key(&dataset.schema)?];
         let columns: Vec<usize> = (0..dataset.schema.fields.len()).collect();
@@ -152,28 +185,21 @@ impl QueryEngine {
     }
 }
 
-/// Returns the cache key for the description of a query, if it reads one table.
-pub(super) fn shape_of(sql: &Statement, scope: &QueryScope) -> Option<Shape> {
-    let sql = sql.written()?;
-    let filter = KeyFilter::of_query(sql)?;
-    let table = table_of(&filter, scope)?;
-    let conditions = filter.key(&table.schema).map(|key| key.conditions).unwrap_or_default();
-    shape_over(sql, &conditions, &table, scope)
-}
-
-/// The PostgreSQL dialect describes the lengths of columns, which change without a schema version.
-fn shape_over(
-    sql: &Sql,
-    conditions: &Conditions,
+/// Returns the key of a query without the constants of some slots. The PostgreSQL dialect describes
+/// the lengths of columns, which change without a schema version.
+fn cache_key<T: Any>(
+    template: &Template<'_>,
+    slots: &[usize],
     table: &DatasetAt,
     scope: &QueryScope,
-) -> Option<Shape> {
-    let shape = Shape::new(sql, Omitted::Conditions(conditions), table, &scope.mode);
+) -> Option<Key<T>> {
+    let mut key = Key::over(table, &scope.mode);
+    template.hash_without(slots, true, &mut key);
     if !scope.mode.is_postgresql() {
-        return Some(shape);
+        return Some(key);
     }
     let (view, table) = (scope.sources.view.as_ref(), Object::Dataset(table.key()));
-    Some(shape.and(&declared_types(view, &table).ok()?))
+    Some(key.and(&declared_types(view, &table).ok()?))
 }
 
 fn table_of(filter: &KeyFilter, scope: &QueryScope) -> Option<DatasetAt> {

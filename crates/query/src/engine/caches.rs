@@ -52,9 +52,7 @@ impl QueryEngine {
         self.file_statistics.evict_unused();
         self.footers.evict_unused();
         self.key_caches.evict_unused();
-        self.row_plans.evict_unused();
-        self.planner.generic_plans.evict_unused();
-        self.descriptions.evict_unused();
+        self.planner.statements.evict_unused();
         self.resolver.evict_unused();
         self.pins.release(view)?;
         self.results.release(view)
@@ -70,9 +68,7 @@ impl QueryEngine {
         self.footers.clear();
         self.key_caches.clear();
         self.sketches.clear();
-        self.row_plans.clear();
-        self.planner.generic_plans.clear();
-        self.descriptions.clear();
+        self.planner.statements.clear();
         self.resolver.clear();
         self.results.clear();
         self.queries.statistics.clear();

@@ -9,7 +9,6 @@ use alluvium_types::{Constraint, LogIndex, Rights, Role, Schema};
 use futures::FutureExt as _;
 
 use super::QueryEngine;
-use super::by_key::shape_of;
 use crate::cancellation::CancelOnDrop;
 use crate::error::Error;
 use crate::plan::formula::Formula;
@@ -49,8 +48,8 @@ impl QueryEngine {
                 ..self.scope(at, pending, (rights.clone(), None))?
             }),
         );
-        let shape = shape_of(&sql, &scope);
-        if let Some(described) = shape.as_ref().and_then(|shape| self.descriptions.get(shape)) {
+        let key = self.description_key(&sql, &scope);
+        if let Some(described) = key.as_ref().and_then(|key| self.planner.statements.get(key)) {
             return Ok(Described::clone(&described));
         }
         let lane = self.lane_of(&sql);
@@ -59,9 +58,9 @@ impl QueryEngine {
         let work =
             move || async move { Box::pin(planner.describe(&sql, &scope, memory_bytes)).await };
         let described = self.plan(lane, work).boxed().await?;
-        if let Some((shape, columns)) = shape.zip(described.columns.as_ref()) {
+        if let Some((key, columns)) = key.zip(described.columns.as_ref()) {
             let bytes = columns.fields().size() + size_of_val(&*described.parameters);
-            self.descriptions.put(shape, Arc::new(described.clone()), bytes);
+            self.planner.statements.put(key, described.clone(), bytes);
         }
         Ok(described)
     }

@@ -12,12 +12,11 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalTableSource, TableScan, TableSource};
 
 use alluvium_sql::parser::Sql;
-use alluvium_sql::parser::keyed::Omitted;
 
 use super::Planner;
 use super::cacheability::is_repeatable;
 use super::row_plan::is_column;
-use crate::cache::shapes::Shape;
+use crate::cache::statements::Key;
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
 use crate::semantics::{edit_expressions, edit_up};
@@ -29,13 +28,13 @@ const TOKENS_MAX: usize = 400;
 /// What each column of each operator is taken to need, besides its name.
 const COLUMN_BYTES: usize = 512;
 
-pub(crate) struct GenericPlan {
+struct GenericPlan {
     bound: LogicalPlan,
     optimized: LogicalPlan,
 }
 
 /// Behind `dyn` for compile time, as the template of `SharedSession` is.
-pub(crate) type Cached = Box<dyn Deref<Target = GenericPlan> + Send + Sync>;
+type Cached = Box<dyn Deref<Target = GenericPlan> + Send + Sync>;
 
 impl Planner {
     /// Returns what `optimize` makes of a bound plan, from a generic plan if there can be one.
@@ -61,10 +60,10 @@ impl Planner {
         if !extracted.transformed {
             return optimize(extracted.data);
         }
-        let shape =
-            Shape::new(sql, Omitted::Strings(&vectors.texts()), table.dataset(), &scope.mode);
+        let mut key = Key::<Cached>::over(table.dataset(), &scope.mode);
+        sql.hash_without_strings(&vectors.texts(), &mut key);
         // The plans differ if the text of a vector has another use too. Sources are not compared.
-        let cached = self.generic_plans.get(&shape).filter(|it| it.bound == extracted.data);
+        let cached = self.statements.get(&key).filter(|it| it.bound == extracted.data);
         let plan = if let Some(cached) = cached {
             with_source(cached.optimized.clone(), &source)?
         } else {
@@ -75,7 +74,7 @@ impl Planner {
                 optimized: with_source(plan.clone(), &none)?,
             };
             let bytes = len_bytes(&generic.bound)? + len_bytes(&plan)?;
-            self.generic_plans.put(shape, Arc::new(Box::new(Box::new(generic))), bytes);
+            self.statements.put(key, Box::new(Box::new(generic)), bytes);
             plan
         };
         let plan = plan.transform_up(|node| replace_calls(node, &mut |call| vectors.bind(call)))?;

@@ -18,7 +18,7 @@ use datafusion::logical_expr::LogicalPlan;
 use alluvium_sql::parser::ParsedQuery;
 
 use crate::cache::results::ResultLookup;
-use crate::cache::shapes::ByShape;
+use crate::cache::statements::StatementCache;
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
     definitions, effect_functions, object_functions, privileges, scans_only_catalog, settings,
@@ -81,7 +81,7 @@ pub(crate) struct Planner {
     pub(crate) session: SharedSession,
     pub(crate) hub: Arc<Hub>,
     pub(crate) formulas: formula::Formulas,
-    pub(crate) generic_plans: ByShape<generic::Cached>,
+    pub(crate) statements: StatementCache,
     pub(crate) file_opener: OnceLock<FileOpener>,
 }
 

@@ -1,5 +1,5 @@
-//! `ALTER TABLE .. SET` and `RESET`, `PIN TABLE` and `UNPIN TABLE`, and `ALTER SYSTEM PAUSE JOB` and
-//! `RESUME JOB`.
+//! `ALTER TABLE .. SET` and `RESET`, `PIN TABLE` and `UNPIN TABLE`, and `ALTER SYSTEM PAUSE JOB`
+//! and `RESUME JOB`.
 
 use std::sync::Arc;
 

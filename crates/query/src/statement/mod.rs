@@ -26,7 +26,6 @@ use index::IndexStatement;
 use writes::{Modification, NewRows, Step};
 
 mod alter_table;
-mod cells;
 pub(crate) mod checks;
 pub(crate) mod clones;
 mod column_clauses;
@@ -46,9 +45,7 @@ mod grants;
 pub(crate) mod history;
 mod identity;
 pub(crate) mod index;
-pub(crate) mod key_update;
 mod layout;
-pub(crate) mod literal_insert;
 mod maintenance;
 mod query_view;
 mod rename_column;

@@ -116,10 +116,15 @@ async fn a_kept_plan_gives_what_a_scan_gives() {
         "SELECT n + $2, $1, coalesce(n, 0), json_build_object('v', v) FROM t WHERE id = $1",
         "SELECT CASE WHEN n > 0 THEN n * n END, n * n FROM t WHERE v IS NOT NULL AND id = $1 AND (n < $2 OR n > 5)",
         "SELECT n FROM t WHERE id = $1 AND id = $2",
+        "SELECT n = -2, v FROM t WHERE (n BETWEEN 0 AND 50 AND (id = $1))",
+        "SELECT n FROM t WHERE n IS DISTINCT FROM $2 AND id = $1",
     ];
     let planned = [
         "SELECT n FROM t WHERE id = $1 AND n = 10 OR id = 3",
+        "SELECT n FROM t WHERE id = $1 AND n IS DISTINCT FROM 10 OR id = 3",
         "SELECT n FROM t WHERE NOT id = $1",
+        "SELECT n FROM t x (n, id) WHERE id = $1",
+        "SELECT n FROM t WHERE id = $1 LIMIT 1 FOR UPDATE",
         "SELECT n FROM t WHERE id = $1 + 2",
         "SELECT n FROM t WHERE CASE WHEN true AND id = $1 AND true THEN false ELSE true END",
         "SELECT n FROM t WHERE id = $1 OFFSET 1",
@@ -135,6 +140,11 @@ async fn a_kept_plan_gives_what_a_scan_gives() {
         for key in [1, 2, 3, 4, 1 << 40] {
             is_looked_up(&lake, text, &[key, 7]).await;
         }
+    }
+    // Statements of one template share a pattern, but no constant.
+    for (id, limit) in [(1, 0), (1, 99), (2, 0), (2, 99)] {
+        let text = format!("SELECT n = {limit} FROM t WHERE n > {limit} AND id = {id}");
+        assert!(is_looked_up(&lake, &text, &[]).await, "{text}");
     }
     lake.evolve(t, SchemaChange::Drop { column: "n".to_owned() });
     for text in kept {

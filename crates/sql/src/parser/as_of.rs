@@ -114,7 +114,8 @@ fn follows_name(before: &[TokenWithSpan]) -> bool {
     matches!(before.last().map(|token| &token.token), Some(Token::Word(_)))
 }
 
-/// `FOR SYSTEM_VERSION`, `FOR SYSTEM_TIME`, `VERSION` and `TIMESTAMP` before `AS OF` change nothing.
+/// `FOR SYSTEM_VERSION`, `FOR SYSTEM_TIME`, `VERSION` and `TIMESTAMP` before `AS OF` change
+/// nothing.
 fn drop_long_form(marked: &mut Vec<TokenWithSpan>) {
     let word = |from_end: usize| {
         let token = marked.len().checked_sub(from_end).and_then(|at| marked.get(at))?;

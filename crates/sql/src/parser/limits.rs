@@ -19,20 +19,21 @@ use crate::syntax::walk::Walk as _;
 
 /// Bytes of a statement or predicate.
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
-/// Tokens that can make a tree deeper: all but literals, commas, brackets and spaces, so that a list of
-/// values may be as long as the text.
+/// Tokens that can make a tree deeper: all but literals, commas, brackets and spaces, so that a
+/// list of values may be as long as the text.
 const TOKENS_MAX: usize = 10_000;
-/// Levels of the tree that a statement becomes: what is evaluated on a task's stack of 2 MiB in a debug
-/// build, with a margin.
+/// Levels of the tree that a statement becomes: what is evaluated on a task's stack of 2 MiB in a
+/// debug build, with a margin.
 const LEVELS_MAX: usize = 200;
-/// Levels that one table counts for: the planner's work grows with more than the square of joined tables.
+/// Levels that one table counts for: the planner's work grows with more than the square of joined
+/// tables.
 const TABLE_LEVELS: usize = 2;
 /// Levels that EXCEPT and INTERSECT count for: each is a join. UNION is flattened to one operator.
 const JOINED_SET_LEVELS: usize = 3;
 /// Brackets that follow a bracket: dimensions of an array's type, which no visitor counts.
 const DIMENSIONS_MAX: usize = 32;
-/// Brackets within brackets: the parser tries each in more than one way, and the ways multiply once it meets
-/// an error or its own limit inside.
+/// Brackets within brackets: the parser tries each in more than one way, and the ways multiply once
+/// it meets an error or its own limit inside.
 const NESTED_MAX: usize = 8;
 /// BETWEEN within BETWEEN: each becomes two comparisons, with a copy of the operand in both.
 const BETWEENS_MAX: usize = 8;
@@ -116,7 +117,8 @@ fn nested(tokens: &[&Token]) -> usize {
     deepest
 }
 
-/// Checks what a text was parsed to. It stops at the first level too many, so it is never too deep itself.
+/// Checks what a text was parsed to. It stops at the first level too many, so it is never too deep
+/// itself.
 pub(super) fn check(parsed: &impl Visit) -> Result<(), Error> {
     let mut levels = Levels::default();
     match parsed.walk(&mut levels) {
@@ -135,8 +137,8 @@ fn check_value(what: &'static str, value: usize, limit: usize) -> Result<(), Err
     }
 }
 
-/// Counts levels. Those of different queries add up: the optimizer merges the expressions of a query into
-/// those of the one around it, and one WITH builds on another.
+/// Counts levels. Those of different queries add up: the optimizer merges the expressions of a
+/// query into those of the one around it, and one WITH builds on another.
 #[derive(Default)]
 struct Levels {
     /// Queries, tables and set operations so far.

@@ -38,7 +38,8 @@ pub fn may_contain_password(text: &str) -> bool {
         && tokens_of(text).and_then(|tokens| check(&tokens)).is_err()
 }
 
-/// Takes what was found from an error that says what was expected in its place: it may be the password.
+/// Takes what was found from an error that says what was expected in its place: it may be the
+/// password.
 pub(crate) fn without_found(mut error: Error) -> Error {
     if let Error::Syntax { message, .. } = &mut error
         && let Some(end) = message.find(", found: ")

@@ -226,9 +226,9 @@ impl Sql {
     /// are in lowercase.
     #[must_use]
     pub fn calls(&self, functions: &[&str]) -> bool {
-        self.finds(functions, |tree| {
-            functions_in(tree).iter().any(|it| functions.contains(&it.as_str()))
-        })
+        self.has_word(functions)
+            && self
+                .finds(|tree| functions_in(tree).iter().any(|it| functions.contains(&it.as_str())))
     }
 
     /// Returns whether its text is a query or a write that names a table with these consecutive
@@ -241,15 +241,15 @@ impl Sql {
             let is_same = |(own, part): (&String, &&str)| own.eq_ignore_ascii_case(part);
             own.windows(parts.len()).any(|own| own.iter().zip(parts).all(is_same))
         };
-        self.finds(parts, |tree| tables_in(tree).iter().any(is_named))
+        parts.chunks(1).all(|part| self.has_word(part))
+            && self.finds(|tree| tables_in(tree).iter().any(is_named))
     }
 
-    /// Tests its tree for something that needs one of `names`. Without any it is not parsed, which
-    /// keeps the statements on one key fast.
-    fn finds(&self, names: &[&str], test: impl FnOnce(&sqlparser::ast::Statement) -> bool) -> bool {
-        self.has_word(names) && self.inspect(|it| it.body().is_some_and(test)) == Ok(true)
+    fn finds(&self, test: impl FnOnce(&sqlparser::ast::Statement) -> bool) -> bool {
+        self.inspect(|it| it.body().is_some_and(test)) == Ok(true)
     }
 
+    /// A tree has no name that the tokens lack, so this spares most statements a parse.
     pub(super) fn has_word(&self, names: &[&str]) -> bool {
         self.words().iter().any(|it| {
             matches!(&it.token, Token::Word(word)

@@ -12,7 +12,7 @@ use super::error::{Error, invalid, syntax, unsupported};
 use super::limits::with_stack;
 use super::statement::{Explain, ParsedDrop, ParsedQuery, Statement};
 use super::tokens::{end_of, keyword, tokenize, words};
-use super::{as_of, backtracking, limits, page_ranges, passwords, synonyms, writes};
+use super::{as_of, backtracking, keywords, limits, page_ranges, passwords, synonyms, writes};
 use crate::syntax::sources::Sources;
 use crate::syntax::version::MARKER;
 use crate::syntax::walk::WalkMut as _;
@@ -70,6 +70,7 @@ fn selected_into(statement: &mut ast::Statement) -> Option<ast::CreateTable> {
 /// Unquoted names in `CREATE` are folded to lowercase.
 fn tree(tokens: Vec<TokenWithSpan>) -> Result<ParsedQuery, Error> {
     let (verb, mut tokens) = (tokens.first().and_then(keyword), as_of::mark(tokens)?);
+    keywords::demote(&mut tokens);
     writes::adapt(&mut tokens);
     let (mut versioned, mut has_ctid) = (Vec::new(), false);
     for token in &mut tokens {

@@ -2,10 +2,10 @@
 
 mod compose;
 mod ddl;
-mod keyed;
 mod names;
 mod parameters;
 mod session;
+mod templates;
 
 use super::{Class, Error, Sql, Statement};
 

@@ -21,7 +21,8 @@ pub(super) fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>, Error> {
     Ok(tokens)
 }
 
-/// Returns the tokens of a text that may hold several statements, each of which is checked when it is parsed.
+/// Returns the tokens of a text that may hold several statements, each of which is checked when it
+/// is parsed.
 pub(super) fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>, Error> {
     let mut tokenizer = Tokenizer::new(&DIALECT, text);
     let tokens = tokenizer.tokenize_with_location().map_err(|error| Error::Syntax {

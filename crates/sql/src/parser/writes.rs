@@ -1,6 +1,5 @@
 //! The syntax of writes that the parser lacks, replaced by tokens that it takes.
 
-use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::markers::{ELEMENT, NOTHING, OVERRIDING};
@@ -13,7 +12,6 @@ pub(super) type Edit = (usize, usize, Vec<Token>);
 /// Takes tokens without whitespace.
 pub(super) fn adapt(tokens: &mut Vec<TokenWithSpan>) {
     let words = Cursor::new(tokens);
-    let is_insert = words.is(0, "INSERT") && words.is(1, "INTO");
     let mut edits = match ["MERGE", "WITH", "EXPLAIN"].iter().any(|verb| words.is(0, verb)) {
         true => merge(&words),
         false => column_names(words).unwrap_or_default(),
@@ -26,13 +24,6 @@ pub(super) fn adapt(tokens: &mut Vec<TokenWithSpan>) {
     for (at, count, new) in edits.into_iter().rev() {
         let span = tokens[at].span;
         tokens.splice(at..at + count, new.into_iter().map(|it| TokenWithSpan::new(it, span)));
-    }
-    // These name a table here, whatever they mean to other databases.
-    if let Some(TokenWithSpan { token: Token::Word(word), .. }) =
-        tokens.get_mut(2).filter(|_| is_insert)
-        && matches!(word.keyword, Keyword::LOCAL | Keyword::DIRECTORY)
-    {
-        word.keyword = Keyword::NoKeyword;
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_query::{Change, IndexStatement, KeyUpdate, LiteralInsert, Statement};
+use alluvium_query::{Change, IndexStatement, KeyWrite, Statement};
 use alluvium_state_machine::predicate_hash;
 use alluvium_types::limits::UNCHANGED_KEYS_MAX;
 use alluvium_types::{DatasetKey, DefinitionFault, LogIndex, Rejection};
@@ -180,16 +180,19 @@ impl<'a> Request<'a> {
         if self.turn.is_none()
             && executor.session.as_ref().is_none_or(|session| session.has_default_names())
         {
-            if let Some(insert) = LiteralInsert::read(sql)
-                && let Some(added) = Box::pin(executor.insert_literals(caller, &insert)).await?
-            {
-                return Ok(Executed::of("INSERT", &added));
-            }
-            if let Some(update) = KeyUpdate::read(sql)
-                && let Some(changed) =
-                    Box::pin(executor.update_by_key(caller, reads, &update)).await?
-            {
-                return Ok(Executed::of("UPDATE", &changed));
+            let done = match executor.tables.query.key_write(sql) {
+                Some(KeyWrite::Insert(insert)) => {
+                    let added = Box::pin(executor.insert_literals(caller, &insert)).await?;
+                    added.map(|it| Executed::of("INSERT", &it))
+                }
+                Some(KeyWrite::Update(update)) => {
+                    let changed = Box::pin(executor.update_by_key(caller, reads, &update)).await?;
+                    changed.map(|it| Executed::of("UPDATE", &it))
+                }
+                None => None,
+            };
+            if let Some(done) = done {
+                return Ok(done);
             }
         }
         let analyzed = match self.analyzed.take() {

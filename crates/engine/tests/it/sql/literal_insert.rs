@@ -1,8 +1,10 @@
 //! Compares the rows of a literal `INSERT` with those that the planner gives.
 
-use alluvium_engine::internals::{new_rows, placed, plan_change, table_rows, target_schema};
+use alluvium_engine::internals::{
+    key_write, new_rows, placed, plan_change, table_rows, target_schema,
+};
 use alluvium_engine::{Caller, Error, Node, SqlOptions};
-use alluvium_query::LiteralInsert;
+use alluvium_query::KeyWrite;
 use alluvium_types::Schema;
 use arrow::array::RecordBatch;
 
@@ -30,7 +32,7 @@ async fn planned(node: &Node, sql: &str, schema: &Schema) -> Result<RecordBatch,
 
 /// Returns whether the statement takes the short path, after checking that it makes no difference.
 async fn is_literal(node: &Node, sql: &str) -> bool {
-    let Some(insert) = LiteralInsert::read(&sql.into()) else { return false };
+    let Some(KeyWrite::Insert(insert)) = key_write(node, sql) else { return false };
     let Ok(schema) = target_schema(node, insert.table()).await else { return false };
     let Some(rows) = table_rows(&insert, &schema, &Default::default()) else { return false };
     let expected = planned(node, sql, &schema).await;

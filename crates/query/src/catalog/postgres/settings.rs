@@ -1,6 +1,7 @@
 //! `current_setting`, `set_config` and `pg_settings`.
 //!
-//! `set_config` records each call that the query makes. The connection applies them when it has ended.
+//! `set_config` records each call that the query makes. The connection applies them when it has
+//! ended.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! `ALTER TABLE .. SET` and `RESET`, `PIN TABLE` and `UNPIN TABLE`, and `ALTER SYSTEM PAUSE JOB` and
-//! `RESUME JOB`.
+//! `ALTER TABLE .. SET` and `RESET`, `PIN TABLE` and `UNPIN TABLE`, and `ALTER SYSTEM PAUSE JOB`
+//! and `RESUME JOB`.
 
 use arrow::compute::kernels::cast_utils::{
     IntervalParseConfig, IntervalUnit, parse_interval_month_day_nano_config,

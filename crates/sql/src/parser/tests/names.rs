@@ -1,6 +1,9 @@
 //! Tokens, places and names, without a catalog.
 
+use sqlparser::ast::{Expr, UnaryOperator};
+
 use crate::parser::{Error, Sql};
+use crate::syntax::walk::Walk as _;
 use crate::syntax::{Names, Relation, VersionedName, tables_in};
 
 fn relations_of(sql: &str) -> Vec<(String, Option<u64>)> {
@@ -45,4 +48,21 @@ fn text_is_never_folded() {
     let mut tree = sql.query().expect("parses").body;
     names.fold(&mut tree);
     assert_eq!(tree.to_string(), "SELECT UserId, 'USERID', \"userid\", other FROM t");
+}
+
+#[test]
+fn a_keyword_is_a_name_where_nothing_else_can_stand() {
+    for text in [
+        "INSERT INTO table (select, a) VALUES (1, 2) ON CONFLICT(a) DO UPDATE SET a = excluded.null",
+        "INSERT INTO local SELECT 1",
+        "UPDATE replace SET a = interval + -1, b = not - 1, trim = trim + 1 WHERE exists = 1",
+    ] {
+        let tree = Sql::from(text).parse().expect(text);
+        let tree = tree.body().expect("it is a write");
+        let is_other = |it: &Expr| {
+            matches!(it, Expr::Interval(_) | Expr::CompoundFieldAccess { .. })
+                || matches!(it, Expr::UnaryOp { op: UnaryOperator::Not, .. })
+        };
+        assert!(tree.to_string() == text && !tree.any_expr(is_other), "{tree:?}");
+    }
 }

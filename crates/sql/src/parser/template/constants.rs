@@ -1,4 +1,4 @@
-//! Literals and lists.
+//! The constants that a template omits.
 
 use arrow::datatypes::{DataType, TimeUnit};
 use sqlparser::tokenizer::Token;
@@ -16,8 +16,10 @@ const NUMBER_CHARS_MAX: usize = 38;
 
 /// A literal, or the value of a parameter.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Cell {
+pub enum Constant {
     Null,
+    /// The keyword in a `VALUES` list.
+    Default,
     Boolean(bool),
     /// With its sign.
     Number(String),
@@ -25,7 +27,7 @@ pub enum Cell {
     Text(String, DataType),
 }
 
-impl Cell {
+impl Constant {
     /// Returns its value, if that is a `bigint`.
     #[must_use]
     pub fn integer(&self) -> Option<i64> {
@@ -36,60 +38,39 @@ impl Cell {
     }
 }
 
-pub(super) fn keywords(cursor: &mut Cursor<'_>, words: &[&str]) -> Option<()> {
+fn keywords(cursor: &mut Cursor<'_>, words: &[&str]) -> Option<()> {
     words.iter().all(|word| cursor.take(word)).then_some(())
 }
 
-pub(super) fn sign(cursor: &mut Cursor<'_>, token: &Token) -> Option<()> {
+fn sign(cursor: &mut Cursor<'_>, token: &Token) -> Option<()> {
     cursor.sign(token).then_some(())
 }
 
-pub(super) fn name(cursor: &mut Cursor<'_>) -> Option<String> {
-    Some(cursor.ident().ok()?.value)
-}
-
-pub(super) fn separated<T>(
-    cursor: &mut Cursor<'_>,
-    item: impl Fn(&mut Cursor<'_>) -> Option<T>,
-) -> Option<Vec<T>> {
-    let mut items = vec![item(cursor)?];
-    while cursor.sign(&Token::Comma) {
-        items.push(item(cursor)?);
-    }
-    Some(items)
-}
-
-pub(super) fn parenthesized<T>(
-    cursor: &mut Cursor<'_>,
-    item: impl Fn(&mut Cursor<'_>) -> Option<T>,
-) -> Option<Vec<T>> {
-    sign(cursor, &Token::LParen)?;
-    let items = separated(cursor, item)?;
-    sign(cursor, &Token::RParen).map(|()| items)
-}
-
-pub(super) fn cell(cursor: &mut Cursor<'_>, sql: &Sql) -> Option<Cell> {
+/// Reads a constant, unless the binder might give it another value. The cursor then means nothing.
+pub(super) fn constant(cursor: &mut Cursor<'_>, sql: &Sql) -> Option<Constant> {
     if let Some(number) = cursor.tokens.get(cursor.at).and_then(number_at) {
         cursor.at += 1;
         return Some(match sql.value(number)? {
-            Literal::Null => Cell::Null,
-            Literal::Boolean(truth) => Cell::Boolean(*truth),
-            Literal::Integer(number) => Cell::Number(number.to_string()),
-            Literal::Text(text) => Cell::Text(text.clone(), DataType::Utf8),
+            Literal::Null => Constant::Null,
+            Literal::Boolean(truth) => Constant::Boolean(*truth),
+            Literal::Integer(number) => Constant::Number(number.to_string()),
+            Literal::Text(text) => Constant::Text(text.clone(), DataType::Utf8),
             Literal::Of { text, sql_type } if let Some(to) = TextFormat::named(sql_type) => {
-                Cell::Text(canonical_text(text, to).ok()?, DataType::Utf8)
+                Constant::Text(canonical_text(text, to).ok()?, DataType::Utf8)
             }
             Literal::Of { text, sql_type } => {
-                Cell::Text(text.clone(), cast_type(&mut Cursor::new(&words(sql_type).ok()?))?)
+                Constant::Text(text.clone(), cast_type(&mut Cursor::new(&words(sql_type).ok()?))?)
             }
             _ => return None,
         });
     }
-    for (word, cell) in
-        [("NULL", Cell::Null), ("TRUE", Cell::Boolean(true)), ("FALSE", Cell::Boolean(false))]
-    {
+    for (word, constant) in [
+        ("NULL", Constant::Null),
+        ("TRUE", Constant::Boolean(true)),
+        ("FALSE", Constant::Boolean(false)),
+    ] {
         if cursor.take(word) {
-            return Some(cell);
+            return Some(constant);
         }
     }
     if cursor.take("CAST") {
@@ -97,16 +78,16 @@ pub(super) fn cell(cursor: &mut Cursor<'_>, sql: &Sql) -> Option<Cell> {
         let text = string(cursor)?;
         keywords(cursor, &["AS"])?;
         let data_type = cast_type(cursor)?;
-        return sign(cursor, &Token::RParen).map(|()| Cell::Text(text, data_type));
+        return sign(cursor, &Token::RParen).map(|()| Constant::Text(text, data_type));
     }
     if let Some(text) = string(cursor) {
-        return Some(Cell::Text(text, DataType::Utf8));
+        return Some(Constant::Text(text, DataType::Utf8));
     }
     let minus = if cursor.sign(&Token::Minus) { "-" } else { "" };
     let digits = number(cursor)?;
     // Whether a negative zero keeps its sign depends on its type.
     let is_zero = digits.bytes().all(|byte| matches!(byte, b'0' | b'.'));
-    (minus.is_empty() || !is_zero).then(|| Cell::Number(format!("{minus}{digits}")))
+    (minus.is_empty() || !is_zero).then(|| Constant::Number(format!("{minus}{digits}")))
 }
 
 fn string(cursor: &mut Cursor<'_>) -> Option<String> {
@@ -146,11 +127,13 @@ fn cast_type(cursor: &mut Cursor<'_>) -> Option<DataType> {
         return Some(DataType::Timestamp(TimeUnit::Nanosecond, zone));
     }
     keywords(cursor, &["DECIMAL"])?;
-    let size = parenthesized(cursor, |cursor| number(cursor)?.parse::<u8>().ok())?;
-    match *size.as_slice() {
-        [precision @ 1..=38, scale] if scale <= precision => {
-            Some(DataType::Decimal128(precision, scale.cast_signed()))
-        }
+    sign(cursor, &Token::LParen)?;
+    let precision = number(cursor)?.parse::<u8>().ok()?;
+    sign(cursor, &Token::Comma)?;
+    let scale = number(cursor)?.parse::<u8>().ok()?;
+    sign(cursor, &Token::RParen)?;
+    match precision {
+        1..=38 if scale <= precision => Some(DataType::Decimal128(precision, scale.cast_signed())),
         _ => None,
     }
 }
