@@ -17,6 +17,9 @@ class Type(NamedTuple):
     def forms(self):
         return [self.column, self.literal or f"'{self.other_text}'::{self.name}"]
 
+    def assignment(self, query):
+        return f"INSERT INTO target ({self.column}) {query} RETURNING {self.column}"
+
 
 TYPES = [
     Type("smallint", "i2", "7", "3"),
@@ -48,9 +51,9 @@ SETUP = [
     f"INSERT INTO kinds VALUES ({TEXTS})",
 ]
 
-OPERATORS = "+ - * / % ^ = < || & | # << @> <@ && ~ LIKE -> ->> #> ?".split()
+OPERATORS = "+ - * / % ^ = < || & | # << @> <@ && ~ LIKE -> ->> #> ?"
 PAIRS = [
-    *(f"SELECT {{0}} {operator} {{1}} FROM kinds" for operator in OPERATORS),
+    *(f"SELECT {{0}} {operator} {{1}} FROM kinds" for operator in OPERATORS.split()),
     "SELECT {0} IS DISTINCT FROM {1} FROM kinds",
     "SELECT {0} IN ({1}, {1}) FROM kinds",
     "SELECT {0} BETWEEN {1} AND {1} FROM kinds",
@@ -63,21 +66,26 @@ PAIRS = [
     "SELECT {0} FROM kinds UNION ALL SELECT {1} FROM kinds",
     "SELECT {0} FROM kinds EXCEPT SELECT {1} FROM kinds",
     "SELECT x FROM kinds, LATERAL (VALUES ({0}), ({1})) AS v (x)",
-    "WITH RECURSIVE r (n, x) AS (SELECT 1, {0} FROM kinds UNION ALL "
-    "SELECT n + 1, {1} FROM r, kinds WHERE n < 2) SELECT x FROM r",
+    (
+        "WITH RECURSIVE r (n, x) AS (SELECT 1, {0} FROM kinds UNION ALL "
+        "SELECT n + 1, {1} FROM r, kinds WHERE n < 2) SELECT x FROM r"
+    ),
 ]
+# `@` stands for the operand.
 CALLS = """
-    -@ @::text||'' abs(@) ceil(@) floor(@) round(@) round(@,1) round(@,-1) round(sized,@) trunc(@)
-    trunc(@,1) trunc(sized,@) sign(@) sqrt(abs(@)) exp(@/100) ln(abs(@)) log(abs(@)) power(@,2)
-    power(2,@) mod(@,3) div(@,3) gcd(@,6) atan2(@,2) width_bucket(@,0,100,10) length(@) lower(@)
-    left(word,@) repeat(code,@%3) substr(@,2) concat(@,1) format('%s',@) quote_literal(@) md5(@)
-    to_char(@,'YYYY') to_char(@,'999.9') to_jsonb(@) jsonb_build_array(@) array_to_string(ARRAY[@],'')
-    array_append(ints,@) array_position(ints,@) cardinality(@) date_trunc('month',@) age(@,wall)
-    date_part('second',@) extract(year§FROM§@) extract(epoch§FROM§@) to_timestamp(@) isfinite(@)
-    @§AT§TIME§ZONE§'Asia/Tokyo' min(@) max(@) sum(@) avg(@) count(@) stddev_pop(@) array_agg(@)
-    json_agg(@) string_agg(@,',') bool_or(@) bit_or(@) lag(@,1,@)§OVER§() sum(@)§OVER§()
-    generate_series(@,@) unnest(@) unnest(ARRAY[@]) (SELECT§@)
-""".split()
+    -@; @::text||''; abs(@); ceil(@); floor(@); round(@); round(@,1); round(@,-1); round(sized,@);
+    trunc(@); trunc(@,1); trunc(sized,@); sign(@); sqrt(abs(@)); exp(@/100); ln(abs(@));
+    log(abs(@)); power(@,2); power(2,@); mod(@,3); div(@,3); gcd(@,6); atan2(@,2);
+    width_bucket(@,0,100,10); length(@); lower(@); left(word,@); repeat(code,@%3); substr(@,2);
+    concat(@,1); format('%s',@); quote_literal(@); md5(@); to_char(@,'YYYY'); to_char(@,'999.9');
+    to_jsonb(@); jsonb_build_array(@); array_to_string(ARRAY[@],''); array_append(ints,@);
+    array_position(ints,@); cardinality(@); date_trunc('month',@); age(@,wall);
+    date_part('second',@); extract(year FROM @); extract(epoch FROM @); to_timestamp(@);
+    isfinite(@); @ AT TIME ZONE 'Asia/Tokyo'; min(@); max(@); sum(@); avg(@); count(@);
+    stddev_pop(@); array_agg(@); json_agg(@); string_agg(@,','); bool_or(@); bit_or(@);
+    lag(@,1,@) OVER (); sum(@) OVER (); generate_series(@,@); unnest(@); unnest(ARRAY[@]);
+    (SELECT @)
+"""
 
 
 def statements():
@@ -98,9 +106,9 @@ def statements():
         for value in (*source.forms(), f"'{source.text}'"):
             for to in TYPES:
                 yield f"SELECT ({value})::{to.name} FROM kinds", None
-                yield f"INSERT INTO target ({to.column}) SELECT {value} FROM kinds RETURNING {to.column}", None
-            for call in CALLS:
-                yield f"SELECT {call.replace('@', value).replace('§', ' ')} FROM kinds", None
-        yield f"INSERT INTO target ({source.column}) VALUES ($1) RETURNING {source.column}", source.text
+                yield to.assignment(f"SELECT {value} FROM kinds"), None
+            for call in CALLS.split(";"):
+                yield f"SELECT {call.strip().replace('@', value)} FROM kinds", None
+        yield source.assignment("VALUES ($1)"), source.text
     for left, right in product(TYPES, TYPES):
         yield f"VALUES ({left.forms()[1]}), ({right.forms()[1]})", None

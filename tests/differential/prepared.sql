@@ -21,3 +21,5 @@ SELECT id FROM kinds WHERE note LIKE ANY($1)
 SELECT code FROM kinds WHERE id = $1
 ALTER TABLE kinds ALTER code TYPE varchar(30)
 SELECT code FROM kinds WHERE id = $1
+SELECT id FROM kinds WHERE doc = $1 OR doc @> $2
+UPDATE kinds SET doc = $1 WHERE id = $2 RETURNING ARRAY[u]

@@ -76,7 +76,7 @@ def generated(options):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", type=Path, required=True, help="the alluvium binary")
-    parser.add_argument("--released", type=Path, required=True, help="that of commit 356b83f5")
+    parser.add_argument("--released", type=Path, required=True, help="the binary of a release")
     parser.add_argument("--seed", type=int, default=1, help="seed of the first case (1)")
     parser.add_argument("--cases", type=int, default=10, help="cases of 50 statements (10)")
     options = parser.parse_args()

@@ -36,3 +36,37 @@ CREATE SEQUENCE kinds_number OWNED BY kinds.id
 SELECT nextval('kinds_number') AS a, coalesce(nullif(nextval('kinds_number'), 0), 0) AS b, trunc(nextval('kinds_number')::numeric) AS c, currval('kinds_number') AS d
 SELECT cardinality(array_agg(DISTINCT (random() * 0)::int ORDER BY (random() * 0)::int)) FROM kinds
 SELECT mode() WITHIN GROUP (ORDER BY x) = '1' AS is_one FROM (VALUES ('1'::jsonb), ('1.0'), ('1'), ('1.0'), ('1'), ('2'), ('2'), ('2')) v(x)
+-- The places of rounded decimals, and powers.
+SELECT ceil(price)::text, floor(-price)::text, trunc(price, 1)::text, round(price, 4)::text, trunc(price, id)::float8 FROM kinds
+SELECT round(n, 0)::text, trunc(n, -1)::text, round(1000 * power(1.015, 2), 2)::text FROM (VALUES (1736899200123456789)) v(n)
+SELECT atan2(id, 2), to_timestamp(10000000001), to_timestamp('1700000000.5') FROM kinds
+SELECT k / 2 FROM (SELECT 3 AS k) a JOIN (SELECT 3.0 AS k) b USING (k)
+SELECT count(*) FROM (VALUES (4.7::real), (3.3::real)) v(stars) WHERE stars IN (4.7, 3.3)
+SELECT ARRAY[price] @> '{2.749}', (ARRAY[price] || '{0.125}')[2], ids || NULL, 2.0 = ANY(ids) FROM kinds
+SELECT id, sum(100 / big) FILTER (WHERE big <> 0), rank() OVER (ORDER BY day - id) FROM kinds GROUP BY id, day
+-- A numeric without a size, and other types that a column declares.
+CREATE TABLE loose (id int, qty numeric, price numeric, members uuid[], notes jsonb[], at time(3), note text COLLATE "C")
+INSERT INTO loose VALUES (1, 1500, 2500.5, '{7C1D52AE-03B4-4F6A-9E21-5D8C0B7FA319}', ARRAY['{"b": 1, "a": 2}'::jsonb], '10:00:00.1236', ARRAY['a', 'b, c'])
+INSERT INTO loose (id, members) VALUES (2, '{none}')
+SELECT qty || ' kg', price::text, to_jsonb(qty), concat(qty + 1, ARRAY[price]), sum(qty) OVER ()::text, members, to_jsonb(notes), at, note FROM loose
+SELECT round(sum(qty * price * (1 - 0.05::numeric * qty / qty) * qty * price), 2), round(avg(qty * price * qty) / sum(price), 2) FROM loose
+CREATE TABLE quote AS SELECT 1 AS id, 0.0 AS discount, sum(big) AS total FROM kinds
+UPDATE quote SET discount = 0.15, total = total / 8 RETURNING discount, total
+CREATE SEQUENCE numbers
+SELECT id, n FROM (SELECT id, nextval('numbers') AS n FROM kinds ORDER BY id DESC) s
+-- Grammar.
+SELECT 2 BETWEEN SYMMETRIC 3 AND 1 AS e, 2 NOT BETWEEN SYMMETRIC 3 AND NULL AS f
+SELECT interval + 5 AS a, interval, top, sample.top AS b FROM (SELECT 30 AS interval, 5 AS top) sample WHERE interval IS NOT NULL
+SELECT id FROM ONLY kinds
+SELECT id, ids, doc INTO copied FROM kinds
+UPDATE ONLY copied SET ids[id] = 9, doc['theme'] = '"dark"' WHERE id <> 2 RETURNING ids, doc
+UPDATE copied SET doc = '[1]' RETURNING id
+UPDATE copied SET doc[id] = to_jsonb(id = 1 OR id = 2) RETURNING doc
+PREPARE twice(int) AS SELECT $1 * 2 AS n, id FROM kinds WHERE day > $2
+EXECUTE twice(-4, '2025-02-01')
+EXECUTE twice(1)
+DEALLOCATE twice
+SET app.tenant = '4'
+SELECT current_setting('app.tenant') AS own, current_setting('app.other', true) AS other
+DROP TABLE loose, quote, copied
+DROP SEQUENCE numbers

@@ -49,7 +49,7 @@ pub(crate) struct Prepared {
     pub(crate) dialect: Dialect,
     /// The parameters that were declared with an unknown OID. Their types are inferred instead.
     unknown_types: Vec<(usize, u32)>,
-    columns: Option<SchemaRef>,
+    pub(crate) columns: Option<SchemaRef>,
 }
 
 /// A portal: a prepared statement with its parameter values bound.

@@ -66,6 +66,12 @@ impl Session {
             &prepared.parameters,
             prepared.dialect,
         )?;
-        Box::pin(self.run(&statement, class, (None, format))).await
+        let described = prepared.columns.as_ref();
+        match (Box::pin(self.run(&statement, class, (described, format))).await?, described) {
+            (Outcome::Rows { rows, tag }, Some(columns)) => {
+                Ok(Outcome::Rows { rows: rows.described_as(columns, format)?, tag })
+            }
+            (other, _) => Ok(other),
+        }
     }
 }

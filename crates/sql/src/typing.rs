@@ -168,6 +168,10 @@ impl Types<'_> {
                 self.compare(&mut operands, false)?;
                 SqlType::BOOLEAN
             }
+            Kind::Like { .. } if operands.iter().any(|it| it.own.is(DataType::is_nested)) => {
+                let (text, pattern) = (operands[0].type_name(), operands[1].type_name());
+                return operators::missing(&[&text, "LIKE", &pattern]);
+            }
             Kind::Between { .. } | Kind::Like { .. } | Kind::Subquery(..) => SqlType::BOOLEAN,
             Kind::Quantified { op, is_all } => return self.quantified(op, *is_all, operands),
             Kind::Case { has_operand } => return self.case(*has_operand, operands),

@@ -26,7 +26,22 @@ fn the_postgresql_dialect_has_its_names_types_and_values_in_a_time_zone() {
     run("dialect.py", &["'europe/berlin'"]);
 }
 
+#[test]
+fn a_sample_of_all_combinations_of_types_agrees_with_postgresql() {
+    run("exhaustive.py", &["--parts=29"]);
+}
+
 mod slow {
+    #[test]
+    fn the_first_half_of_all_combinations_of_types_agrees_with_postgresql() {
+        super::run("exhaustive.py", &["--part=0", "--parts=2"]);
+    }
+
+    #[test]
+    fn the_second_half_of_all_combinations_of_types_agrees_with_postgresql() {
+        super::run("exhaustive.py", &["--part=1", "--parts=2"]);
+    }
+
     #[test]
     fn generated_statements_agree_with_distribution_forced() {
         super::run("run.py", &["--statements=200", "--scale-out", "--tiny-writes"]);
@@ -52,9 +67,11 @@ mod slow {
     }
 
     #[test]
-    fn statements_keep_the_names_and_types_of_the_release() {
+    fn statements_keep_the_names_and_types_of_the_releases() {
         let kept = std::env::var("ALLUVIUM_RELEASED_BINARIES").expect("run `cargo xtask nextest`");
-        super::run("released.py", &["--released", &format!("{kept}/alluvium-356b83f5-debug")]);
+        for commit in ["356b83f5", "9db9ac46"] {
+            super::run("released.py", &["--released", &format!("{kept}/alluvium-{commit}-debug")]);
+        }
     }
 
     #[test]

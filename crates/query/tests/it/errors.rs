@@ -174,7 +174,7 @@ async fn messages_have_no_prefixes_and_no_debug_output() {
     let (lake, _) = small().await;
     for (sql, expected) in [
         ("TRUNCATE t", "TRUNCATE is not supported"),
-        ("SELECT 1 INTO x", "SELECT INTO is not supported"),
+        ("SELECT * FROM (SELECT 1 INTO x)", "SELECT INTO is not supported"),
         (
             "SELECT format('%s', VARIADIC string_to_array('a', ','))",
             "VARIADIC with a computed array in format is not supported",

@@ -1,6 +1,6 @@
 //! Chooses the production of a statement by its verb and the type of its object.
 
-use sqlparser::tokenizer::TokenWithSpan;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::cursor::Cursor;
 use super::ddl::{access, catalog, history, index, maintenance, objects, sequence, table, view};
@@ -91,7 +91,16 @@ impl Grammar {
     pub(super) fn of(tokens: &[TokenWithSpan]) -> Self {
         let words = Cursor::new(tokens);
         if words.is(0, "SELECT") {
-            return Self::Query;
+            let is_clause = |at| {
+                words.is(at, "INTO")
+                    && !words.is(at - 1, "AS")
+                    && tokens[at - 1].token != Token::Period
+            };
+            return if (1..tokens.len()).any(is_clause) {
+                Self::Definition("SELECT")
+            } else {
+                Self::Query
+            };
         }
         match words.which(0, &WRITES) {
             Some("MERGE") if words.is(1, "BRANCH") => Self::Definition("MERGE"),

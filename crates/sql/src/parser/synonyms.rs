@@ -95,20 +95,6 @@ fn synonym(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
         ([.., trim, Token::LParen], [from, ..]) if is(from, "from") && is(trim, "trim") => {
             (1, Vec::new())
         }
-        // No table inherits from another.
-        ([.., before], [only, name @ Token::Word(_), ..])
-            if is(only, "only")
-                && is(before, "from join update using")
-                && !is(name, AFTER_TABLE) =>
-        {
-            (1, Vec::new())
-        }
-        // Every table is logged, which is more than `UNLOGGED` promises.
-        ([first], [unlogged, table, ..])
-            if is(first, "create") && is(unlogged, "unlogged") && is(table, "table") =>
-        {
-            (1, Vec::new())
-        }
         // Other databases reserve these names.
         (_, [name @ Token::Word(own), next @ ..])
             if is(name, "sample top") && !next.first().is_some_and(|it| begins_amount(it)) =>
@@ -141,7 +127,7 @@ fn synonym(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
     })
 }
 
-/// As [`synonym`], for the words that modify a literal, an argument or a key.
+/// As [`synonym`], for the words that modify a literal, an argument, a table or a key.
 fn modifier(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
     use Token::{Comma, LParen, Number, Placeholder, RParen, SingleQuotedString, Word};
     let word = Token::make_keyword;
@@ -166,6 +152,20 @@ fn modifier(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
             [name, Word(_) | SingleQuotedString(_) | Placeholder(_) | LParen, ..],
         ) if is(name, markers::VARIADIC) => {
             (1, vec![Token::make_word(markers::VARIADIC, Some('"')), Token::RArrow])
+        }
+        // No table inherits from another.
+        ([.., before], [only, name @ Word(_), ..])
+            if is(only, "only")
+                && is(before, "from join update using")
+                && !is(name, AFTER_TABLE) =>
+        {
+            (1, Vec::new())
+        }
+        // Every table is logged, which is more than `UNLOGGED` promises.
+        ([first], [unlogged, table, ..])
+            if is(first, "create") && is(unlogged, "unlogged") && is(table, "table") =>
+        {
+            (1, Vec::new())
         }
         (_, [using, Token::Lt, ..]) if is(using, "using") => (2, vec![word("ASC")]),
         (_, [using, Token::Gt, ..]) if is(using, "using") => (2, vec![word("DESC")]),

@@ -164,7 +164,7 @@ fn documents_are_compared_by_their_keys() {
     let is_key = |it: &Expr| matches!(it.kind, Kind::Internal(Internal::DocumentKey { .. }));
     for (sql, keys) in [
         ("SELECT id FROM mixed WHERE doc = '1.0'", 2),
-        ("SELECT id FROM mixed WHERE (doc, id) > ('9', 1)", 2),
+        ("SELECT id FROM mixed WHERE (doc, id) > ('9', 1)", 4),
         ("SELECT id FROM mixed WHERE doc = note", 0),
         ("SELECT id FROM mixed ORDER BY doc, note", 1),
         ("SELECT DISTINCT doc, u FROM mixed", 1),

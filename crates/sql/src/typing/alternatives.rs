@@ -150,7 +150,7 @@ impl Types<'_> {
         }
         let own = if to.is_numeric() { numbers::derived(&to, values) } else { own };
         for value in values {
-            if (value.own == SqlType::Unknown && value.expr != Expr::NULL)
+            if (value.own == SqlType::Unknown && (value.expr != Expr::NULL || to.is_binary()))
                 || are_related(&value.data_type(), &to)
             {
                 value.cast_to(&to);
@@ -236,6 +236,15 @@ impl Types<'_> {
 
     /// Types `coalesce` or another function that returns one of its arguments.
     pub(super) fn choice(&self, call: Call, mut args: Vec<Value>) -> Value {
+        let is_nullif = self.is_postgresql() && call.name == "nullif";
+        // It has the type that its comparison gives the first argument.
+        if let [first, second] = args.as_mut_slice()
+            && is_nullif
+            && first.own.is(|it| it.is_integer() || it.is_decimal())
+            && second.data_type() == DataType::Float32
+        {
+            first.cast_to(&DataType::Float64);
+        }
         let first = args[0].own.clone();
         let (mut own, mut is_double) = self.unify(&mut args);
         if own == SqlType::TEXT && has(&args, Class::String) {
@@ -247,10 +256,10 @@ impl Types<'_> {
             own = own.implied();
         }
         // Its second argument is only compared.
-        let is_first = self.is_postgresql()
-            && call.name == "nullif"
-            && ((first.is(DataType::is_integer) && own.is(DataType::is_integer))
-                || (first.is(DataType::is_decimal) && own.is(DataType::is_decimal)));
+        let is_first = is_nullif
+            && are_related(&first.data_type(), &own.data_type())
+            && first.is(DataType::is_integer) == own.is(DataType::is_integer)
+            && first.is(DataType::is_decimal) == own.is(DataType::is_decimal);
         let chosen = Value::of(Kind::Call(Box::new(call)), args, own);
         if is_first {
             return Value { own: first.clone(), ..chosen.cast(&first.data_type()) };

@@ -87,6 +87,7 @@ impl Types<'_> {
                 }
             }
             DataType::Date32 => check_date(value)?,
+            DataType::Duration(_) if from.is_string() => value.cast_to(to),
             // An integer counts seconds.
             DataType::Timestamp(unit, zone)
                 if match self.is_postgresql() {

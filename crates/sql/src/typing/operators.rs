@@ -114,8 +114,9 @@ fn period(row: Value) -> Option<[Value; 2]> {
 
 impl Types<'_> {
     pub(super) fn binary(&self, op: &Op, mut sides: [Value; 2]) -> Result<Value> {
-        if let Some(function) = function_of(op, sides.each_ref().map(|it| &it.own)) {
-            return self.library_operator(function, sides);
+        if let Some((name, is_swapped)) = function_of(op, sides.each_ref().map(|it| &it.own)) {
+            sides.rotate_left(is_swapped.into());
+            return self.library_operator(name, sides);
         }
         let has_vector = sides.iter().any(|it| it.own.is(is_vector));
         let own = match op {
@@ -163,9 +164,7 @@ impl Types<'_> {
         Ok(Value::of(Kind::Binary(op.clone()), sides, own))
     }
 
-    fn library_operator(&self, function: (&str, bool), mut sides: [Value; 2]) -> Result<Value> {
-        let (mut name, is_swapped) = function;
-        sides.rotate_left(is_swapped.into());
+    fn library_operator(&self, mut name: &str, mut sides: [Value; 2]) -> Result<Value> {
         match name {
             "interval_mul" | "interval_div" if sides[1].data_type().is_string() => {
                 sides[1].cast_to(&DataType::Float64);
@@ -238,7 +237,7 @@ impl Types<'_> {
             }
             _ => SqlType::TEXT,
         };
-        if !sides.iter().any(|it| it.own.is_nested()) {
+        if own == SqlType::TEXT && !sides.iter().any(|it| it.own.is_nested()) {
             sides
                 .iter_mut()
                 .filter(|it| it.expr == Expr::NULL)

@@ -90,11 +90,11 @@ impl Types<'_> {
         Ok(())
     }
 
-    /// Prepares the operands of `||` that are no arrays.
+    /// Prepares the operands of `||` that become text.
     pub(super) fn concatenated(&self, sides: &mut [Value; 2]) -> Result<()> {
         self.round_floats(sides, false);
         for side in sides {
-            self.print(side, |it| has_other_text(it) && !it.is_binary())?;
+            self.print(side, has_other_text)?;
             read_exactly(side, &DataType::Utf8);
         }
         Ok(())

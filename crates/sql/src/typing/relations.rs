@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use alluvium_rows::formatted::canonical_text;
 use arrow::datatypes::{DataType, Field};
 
 use super::alternatives::read_as_numbers;
@@ -298,7 +299,8 @@ impl Coercion<'_> {
                 values.windows(2).any(|it| {
                     it[0].own.for_library() != it[1].own.for_library()
                         || it[0].class() != Class::Decimal
-                }) && !values.iter().all(|it| it.own.is_text() || it.own.is(DataType::is_binary))
+                }) && !values.iter().any(|it| it.own.is_text() || it.own.is(DataType::is_binary))
+                    || values.iter().any(|it| it.own == SqlType::Unknown)
             })?;
         }
         let mut keys = Vec::new();
@@ -327,6 +329,11 @@ impl Coercion<'_> {
                     "a recursive query whose date or timestamp column changes its type; \
                      cast the column to TIMESTAMP in both terms",
                 );
+            }
+            if let Some(format) = to.format().filter(|_| self.types().is_postgresql())
+                && let Some(Ok(text)) = value.string().map(|it| canonical_text(it, format))
+            {
+                value = Value::text(text);
             }
             if value.class() == Class::Float && to == SqlType::APPROXIMATE {
                 self.columns[own].sql_type = SqlType::DOUBLE;

@@ -51,6 +51,12 @@ impl Types<'_> {
     /// Types a mathematical function of the catalog. Returns `None` for any other.
     pub(super) fn mathematical(&self, call: &Call, args: &mut Vec<Value>) -> Option<Value> {
         let name = call.name.as_str();
+        if let ("ceil" | "floor" | "signum" | "trunc", [real]) = (name, &mut args[..])
+            && self.is_postgresql()
+            && real.class() == Class::Float
+        {
+            real.cast_to(&DataType::Float64);
+        }
         match name {
             "abs" | "ceil" | "floor" | "round" | "trunc" if (1..=2).contains(&args.len()) => {
                 if let Some(result) = self.rounding(call, args) {

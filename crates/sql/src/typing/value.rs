@@ -177,6 +177,10 @@ impl Value {
     }
 
     pub(super) fn cast_to(&mut self, to: &DataType) {
+        // Text is read as an interval.
+        if matches!(to, DataType::Duration(_)) && self.data_type().is_string() {
+            self.cast_to(&INTERVAL);
+        }
         let from = self.data_type();
         if from != *to {
             let own = SqlType::of(to).unsized_if(self.own.is_unsized());
