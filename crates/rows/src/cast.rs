@@ -31,8 +31,8 @@ pub use interval_text::parse as parse_interval;
 pub use local::{cast_in, with_zone};
 pub use message::error_message;
 pub use numbers::{Loss, loss, plain_decimal, unpadded, without_padding};
-pub use times::{nanos_per, without_offset};
-pub use zone::Zone;
+pub use times::{is_between_time_and_span, nanos_per, without_offset};
+pub use zone::{Zone, ZoneState};
 
 /// Casts values as SQL's `CAST` does.
 ///
@@ -41,7 +41,7 @@ pub use zone::Zone;
 pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
     use DataType::{
         Date32, Decimal128, Decimal256, Dictionary, Duration, Float32, Float64, Interval,
-        LargeUtf8, List, Time64, Timestamp, Utf8, Utf8View,
+        LargeUtf8, List, Time32, Time64, Timestamp, Utf8, Utf8View,
     };
     if let Some(dimensions) = vector::dimensions(to) {
         return strict(&vector::convert(values, dimensions)?, to);
@@ -74,9 +74,8 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
         (Utf8, _) if to.is_decimal() => numbers::text_to_decimal(values.as_string(), to),
         (Utf8, Date32) => times::text_to_date(values.as_string()),
         (Utf8, Timestamp(unit, zone)) => times::text_to_timestamp(values.as_string(), *unit, zone),
-        (Utf8, Time64(TimeUnit::Microsecond)) => {
-            times::round_time(&strict(values, &Time64(TimeUnit::Nanosecond))?)
-        }
+        (Utf8, Time32(_) | Time64(_)) => cast(&times::text_to_time(values.as_string())?, to),
+        (from, _) if is_between_time_and_span(from, to) => times::time_or_span(values, to),
         (Utf8, Interval(IntervalUnit::MonthDayNano)) => times::text_to_interval(values.as_string()),
         (Time64(TimeUnit::Nanosecond), Time64(TimeUnit::Microsecond)) => times::round_time(values),
         (Time64(TimeUnit::Microsecond), Time64(TimeUnit::Nanosecond)) => times::to_nanos(values),

@@ -26,6 +26,8 @@ struct Fields<'a> {
     is_afternoon: Option<bool>,
     is_before_christ: Option<bool>,
     zone: Option<Zone>,
+    /// Whether the text has no date, so that its first digits are the time.
+    is_time: bool,
 }
 
 pub(super) fn parse(text: &str) -> Option<Written> {
@@ -34,6 +36,19 @@ pub(super) fn parse(text: &str) -> Option<Written> {
     let date = fields.date()?;
     let local = date.and_time(NaiveTime::MIN).checked_add_signed(fields.time()?)?;
     Some(Written { date, local, zone: fields.zone })
+}
+
+/// Returns the time of day in a text, which may also have a date and a zone.
+pub(super) fn parse_time(text: &str) -> Option<TimeDelta> {
+    let text = text.trim();
+    if text.eq_ignore_ascii_case("allballs") {
+        return Some(TimeDelta::zero());
+    }
+    let alone = Fields { is_time: true, ..Fields::default() };
+    let alone = alone.with(text.strip_prefix(['T', 't']).unwrap_or(text));
+    let alone = alone.filter(|it| it.numbers.is_empty() && it.month.is_none());
+    let fields = alone.or_else(|| Fields::of(text).filter(|it| it.date().is_some()))?;
+    fields.clock.and(fields.time())
 }
 
 /// Returns the numbers of the date in a text, as slices of it, and whether the month is a word and
@@ -54,14 +69,17 @@ fn is_digit(symbol: char) -> bool {
 
 impl<'a> Fields<'a> {
     fn of(text: &'a str) -> Option<Self> {
+        Self::default().with(text)
+    }
+
+    fn with(mut self, text: &'a str) -> Option<Self> {
         if TEXT_BYTES_MAX < text.len() {
             return None;
         }
-        let mut fields = Self::default();
         for word in text.split(|it: char| it.is_ascii_whitespace() || it == ',') {
-            fields.add(word)?;
+            self.add(word)?;
         }
-        Some(fields)
+        Some(self)
     }
 
     fn add(&mut self, word: &'a str) -> Option<()> {
@@ -83,7 +101,8 @@ impl<'a> Fields<'a> {
         if let Some(zone) = Zone::named(word) {
             return set(&mut self.zone, zone);
         }
-        let has_date = 3 <= self.numbers.len() + usize::from(self.month.is_some())
+        let has_date = self.is_time
+            || 3 <= self.numbers.len() + usize::from(self.month.is_some())
             || self.numbers.first().is_some_and(|first| 6 <= first.len());
         let after_digits = word.trim_start_matches(is_digit);
         if word.starts_with(is_digit) && (has_date || after_digits.starts_with(':')) {
@@ -143,6 +162,7 @@ impl<'a> Fields<'a> {
         let parts = match *Vec::from_iter(whole.split(':')) {
             [hour, minute, second] => [hour, minute, second],
             [hour, minute] if fraction.is_empty() => [hour, minute, "0"],
+            [all] if all.len() == 4 && fraction.is_empty() => [all.get(..2)?, all.get(2..)?, "0"],
             [all] if all.len() == 6 => [all.get(..2)?, all.get(2..4)?, all.get(4..)?],
             _ => return None,
         };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::timezone::Tz;
 use arrow::array::{
     Array, ArrayRef, AsArray as _, Date32Array, Int64Array, IntervalMonthDayNanoArray, StringArray,
+    Time64NanosecondArray,
 };
 use arrow::compute::kernels::cast_utils::{Parser as _, string_to_datetime};
 use arrow::datatypes::{
@@ -15,7 +16,7 @@ use arrow::datatypes::{
 use arrow::error::ArrowError;
 use chrono::Utc;
 
-use super::{Zone, datetime_text, interval_text, out_of_range, strict};
+use super::{Zone, cast, datetime_text, interval_text, out_of_range, strict};
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 const NANOS_PER_DAY: i64 = 86_400 * NANOS_PER_SECOND;
@@ -89,13 +90,54 @@ pub(super) fn text_to_timestamp(
         written.zone.filter(|_| zone.is_some()).unwrap_or(Zone::Named(local)).instant(written.local)
     };
     let read = |text: &str| {
-        let read = iso(text).or_else(|error| other(text).ok_or(error))?;
+        let suffix = text.rsplit(|it: char| !it.is_ascii_alphabetic()).next().unwrap_or_default();
+        let read = match Zone::hides_other_zone(suffix).then(|| other(text)).flatten() {
+            Some(read) => read,
+            None => iso(text).or_else(|error| other(text).ok_or(error))?,
+        };
         let nanos = i128::from(read.timestamp()) * i128::from(NANOS_PER_SECOND)
             + i128::from(read.timestamp_subsec_nanos());
         rounded(nanos, unit).ok_or_else(|| out_of_range(format!("'{text}'"), &to))
     };
     let counts = texts.iter().map(|text| text.map(read).transpose());
     strict(&counts.collect::<Result<Int64Array, ArrowError>>()?, &to)
+}
+
+/// Ignores a date and a zone. Arrow would take digits without colons for nanoseconds.
+pub(super) fn text_to_time(texts: &StringArray) -> Result<ArrayRef, ArrowError> {
+    let read = |text: &str| {
+        let iso = text.contains(':').then(|| Time64NanosecondType::parse(text)).flatten();
+        let other = || datetime_text::parse_time(text)?.num_nanoseconds();
+        iso.or_else(|| other().filter(|it| *it < NANOS_PER_DAY))
+            .ok_or_else(|| ArrowError::CastError(format!("'{text}' is not a valid time64(ns)")))
+    };
+    let times = texts.iter().map(|text| text.map(read).transpose());
+    Ok(Arc::new(times.collect::<Result<Time64NanosecondArray, ArrowError>>()?))
+}
+
+/// Returns whether a cast is one between a time of day and an interval, which Arrow lacks.
+#[must_use]
+pub fn is_between_time_and_span(from: &DataType, to: &DataType) -> bool {
+    use DataType::{Duration, Interval, Time32, Time64};
+    [[from, to], [to, from]].iter().any(|pair| {
+        matches!(pair, [Time32(_) | Time64(_), Duration(_) | Interval(IntervalUnit::MonthDayNano)])
+    })
+}
+
+/// A time of day is the span since midnight. A span loses its months and its whole days.
+pub(super) fn time_or_span(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    if let DataType::Time32(_) | DataType::Time64(_) = to {
+        let spans = cast(values, &DataType::Interval(IntervalUnit::MonthDayNano))?;
+        let time = |span: IntervalMonthDayNano| span.nanoseconds.rem_euclid(NANOS_PER_DAY);
+        let spans = spans.as_primitive::<IntervalMonthDayNanoType>();
+        return cast(&spans.unary::<_, Time64NanosecondType>(time), to);
+    }
+    let times = cast(values, &DataType::Time64(TimeUnit::Nanosecond))?;
+    let span = |nanos| IntervalMonthDayNano::new(0, 0, nanos);
+    cast(
+        &times.as_primitive::<Time64NanosecondType>().unary::<_, IntervalMonthDayNanoType>(span),
+        to,
+    )
 }
 
 /// Rounds timestamps to a coarser unit, in their own zone.

@@ -2,6 +2,7 @@
 
 use arrow::array::timezone::Tz;
 use chrono::{DateTime, FixedOffset, NaiveDateTime, Offset as _, TimeDelta, TimeZone as _};
+use chrono_tz::OffsetComponents as _;
 
 /// Abbreviations by their offset in hours. Unlike the zones of the same name, they have no
 /// daylight saving time. Those with several common meanings, such as `IST`, are left out.
@@ -33,7 +34,38 @@ pub enum Zone {
     Named(Tz),
 }
 
+/// A zone of the IANA database at one instant.
+#[derive(Debug, Clone)]
+pub struct ZoneState {
+    /// Its IANA name.
+    pub name: &'static str,
+    /// Such as `JST` or `+04`.
+    pub abbreviation: String,
+    /// East of Greenwich.
+    pub offset_seconds: i32,
+    /// Whether it has daylight saving time.
+    pub is_summer: bool,
+}
+
 impl Zone {
+    /// Returns each zone of the IANA database at a time in UTC.
+    pub fn all_at(utc: NaiveDateTime) -> impl Iterator<Item = ZoneState> {
+        chrono_tz::TZ_VARIANTS.iter().map(move |zone| {
+            let offset = zone.offset_from_utc_datetime(&utc);
+            ZoneState {
+                name: zone.name(),
+                abbreviation: offset.to_string(),
+                offset_seconds: offset.fix().local_minus_utc(),
+                is_summer: !offset.dst_offset().is_zero(),
+            }
+        })
+    }
+
+    /// Returns whether an abbreviation is also the IANA name of a zone with daylight saving time.
+    pub(super) fn hides_other_zone(name: &str) -> bool {
+        matches!(name, "CET" | "EET" | "MET" | "WET")
+    }
+
     /// Reads an abbreviation or an IANA name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
