@@ -30,6 +30,9 @@ pub(super) fn guard(call: &mut AggregateFunction, schema: &DFSchema) -> PlanResu
     // WITHIN GROUP repeats its argument as the sort key.
     if !call.func.supports_within_group_clause() {
         is_changed |= keys::keys(params.order_by.iter_mut().map(|key| &mut key.expr), schema)?;
+        if !params.distinct {
+            is_changed |= super::array_order::guard_order(&mut params.order_by, schema);
+        }
     }
     // PostgreSQL sorts to find duplicates, and queries rely on that order. DataFusion can sort only by
     // the argument itself, which an interval's key is not.
@@ -45,7 +48,7 @@ pub(super) fn guard(call: &mut AggregateFunction, schema: &DFSchema) -> PlanResu
     let is_wrapped = match call.func.name() {
         _ if call.func.inner().is::<Guarded>() => false,
         "array_agg" | "string_agg" => !params.order_by.is_empty(),
-        "stddev_pop" | "var_pop" => !params.distinct,
+        "regr_r2" | "stddev_pop" | "var_pop" => !params.distinct,
         "min" | "max" => params.args.iter().any(|arg| keys::needs_key(&type_of(arg, schema))),
         _ => false,
     };
@@ -156,6 +159,9 @@ impl AggregateUDFImpl for Guarded {
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> PlanResult<Box<dyn Accumulator>> {
         match self.better().filter(|_| *args.return_type() == INTERVAL) {
             Some(better) => Ok(Box::new(BestInterval { better, best: None })),
+            None if self.name() == "regr_r2" => {
+                Ok(Box::new(Determination(self.inner.accumulator(args)?)))
+            }
             None if self.is_of_population() && !args.is_distinct => {
                 Ok(Box::new(Population(self.inner.accumulator(args)?)))
             }
@@ -264,6 +270,37 @@ impl Accumulator for Population {
     fn evaluate(&mut self) -> PlanResult<ScalarValue> {
         match self.0.state()?.last() {
             Some(ScalarValue::Float64(Some(squares))) if squares.is_nan() => Ok(f64::NAN.into()),
+            _ => self.0.evaluate(),
+        }
+    }
+
+    fn size(&self) -> usize {
+        self.0.size()
+    }
+}
+
+/// `regr_r2`. DataFusion's is NULL for a constant, which a horizontal line fits perfectly.
+#[derive(Debug)]
+struct Determination(Box<dyn Accumulator>);
+
+impl Accumulator for Determination {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> PlanResult<()> {
+        self.0.update_batch(values)
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> PlanResult<()> {
+        self.0.merge_batch(states)
+    }
+
+    fn state(&mut self) -> PlanResult<Vec<ScalarValue>> {
+        self.0.state()
+    }
+
+    fn evaluate(&mut self) -> PlanResult<ScalarValue> {
+        use ScalarValue::Float64;
+        // The count and the two means precede the sums of squares.
+        match self.0.state()?[..] {
+            [_, _, _, Float64(Some(x)), Float64(Some(0.0)), _] if x != 0.0 => Ok(1.0.into()),
             _ => self.0.evaluate(),
         }
     }

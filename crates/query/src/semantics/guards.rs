@@ -14,7 +14,7 @@ use datafusion::optimizer::AnalyzerRule;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
 use super::rewrite::{columns, edit_expressions, edit_up};
-use super::{aggregates, casts, keys, scalars, set_operations, simplifier, windows};
+use super::{aggregates, array_order, casts, keys, scalars, set_operations, simplifier, windows};
 
 pub(crate) const GUARDS: &str = "guards";
 
@@ -73,7 +73,8 @@ fn guard_node(plan: LogicalPlan, schema: &DFSchema) -> PlanResult<Transformed<Lo
         LogicalPlan::Sort(mut sort) => {
             // Type coercion names a sort key after the column that it casts, which is no name here.
             let exprs = sort.expr.iter_mut().map(|key| &mut key.expr);
-            let is_changed = keys::keys(exprs.map(unaliased), schema)?;
+            let is_changed = keys::keys(exprs.map(unaliased), schema)?
+                | array_order::guard_order(&mut sort.expr, schema);
             Ok(Transformed::new_transformed(LogicalPlan::Sort(sort), is_changed))
         }
         LogicalPlan::Aggregate(aggregate) => keys::guard_groups(aggregate),
@@ -99,6 +100,7 @@ fn guard_tree(expr: &mut Expr, schema: &DFSchema, mode: &SqlMode) -> PlanResult<
         Expr::AggregateFunction(call) => aggregates::guard(call, schema),
         Expr::WindowFunction(call) => windows::guard(call, schema),
         _ => Ok(keys::guard(node, schema)?
+            || array_order::guard(node, schema)
             || super::truncation::guard(node, schema)
             || scalars::guard(node, schema)?),
     })

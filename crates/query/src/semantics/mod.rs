@@ -26,6 +26,7 @@ use crate::error::Error;
 mod aggregates;
 pub(crate) mod any_list;
 mod arithmetic;
+mod array_order;
 mod arrays;
 pub(crate) mod bytea;
 mod casts;
@@ -74,6 +75,8 @@ pub(crate) fn configure(options: &mut ConfigOptions) {
     options.optimizer.enable_join_dynamic_filter_pushdown = false;
     // It drops the groups whose aggregate is NULL.
     options.optimizer.enable_topk_aggregation = false;
+    // It cuts off the rows that stacked windows, a negative `lag` and `IGNORE NULLS` read ahead.
+    options.optimizer.enable_window_limits = false;
     // It moves a field access below `unnest`, and into one copy of shared rows.
     options.optimizer.enable_leaf_expression_pushdown = false;
     // It fails where the logical plan knows that a CASE is not NULL, and the physical one does not.

@@ -12,6 +12,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{AcrossPartitions, PhysicalExpr};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
 use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_optimizer::output_requirements::OutputRequirements;
@@ -44,6 +45,7 @@ pub(super) fn rules() -> Vec<Rule> {
             "join_selection" => vec![guard("UnorderedBuild", |plan, _| {
                 replace_each(plan, super::outer_joins::forget_build_order)
             })],
+            "aggregate_statistics" => vec![guard("aggregate_statistics", use_statistics)],
             "ProjectionPushdown" => vec![guard("ProjectionPushdown", push_down_projections)],
             "EnsureCooperative" => {
                 vec![guard("SeparateTopK", |plan, _| replace_each(plan, separate_top_k)), rule]
@@ -74,6 +76,20 @@ fn require_order(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
     let mut inputs = Vec::from_iter(plan.children().into_iter().cloned());
     inputs[0] = OutputRequirements::new_add_mode().optimize(Arc::clone(&inputs[0]), config)?;
     plan.with_new_children(inputs)
+}
+
+/// Grouping sets claim to have no rows for an empty input, and the rule would count that.
+fn use_statistics(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
+    let has_sets = |node: &Plan| {
+        Ok(node
+            .downcast_ref::<AggregateExec>()
+            .is_some_and(|it| it.group_expr().has_grouping_set()))
+    };
+    if plan.exists(has_sets)? {
+        Ok(plan)
+    } else {
+        AggregateStatistics::new().optimize(plan, config)
+    }
 }
 
 /// The rule finds the column of a top-k bound by its name, and would prune the wrong table. The

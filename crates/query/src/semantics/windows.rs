@@ -11,10 +11,10 @@ use datafusion::arrow::datatypes::{
 };
 use datafusion::common::{DFSchema, ScalarValue, internal_err};
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::expr::WindowFunction;
+use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::function::{AccumulatorArgs, PartitionEvaluatorArgs};
 use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, WindowFrame, WindowFrameBound, WindowFrameUnits,
+    Accumulator, AggregateUDF, ExprSchemable as _, WindowFrame, WindowFrameBound, WindowFrameUnits,
     WindowFunctionDefinition,
 };
 use datafusion::physical_expr::PhysicalExpr;
@@ -92,10 +92,16 @@ pub(super) fn guard(call: &mut WindowFunction, schema: &DFSchema) -> PlanResult<
     let params = &mut call.params;
     let exclusion = frames::take_exclusion(&mut params.partition_by);
     let sorted = params.order_by.iter_mut().map(|key| &mut key.expr);
-    let is_changed = keys::keys(params.partition_by.iter_mut().chain(sorted), schema)?;
+    let is_changed = keys::keys(params.partition_by.iter_mut().chain(sorted), schema)?
+        | super::array_order::guard_order(&mut params.order_by, schema);
     let WindowFunctionDefinition::AggregateUDF(aggregate) = &call.fun else {
-        // DataFusion takes only a constant position.
-        let is_computed = params.args.get(1).is_some_and(|it| it.any_column_refs());
+        // DataFusion takes only a constant position, and reads an offset of NULL as zero.
+        let skips_nulls = params.null_treatment == Some(NullTreatment::IgnoreNulls);
+        let is_computed = params.args.get(1).is_some_and(|it| {
+            it.any_column_refs()
+                || it.as_literal().is_some_and(ScalarValue::is_null)
+                || (!skips_nulls && it.nullable(schema).unwrap_or(true))
+        });
         if is_computed || (exclusion.is_some() && call.fun.name().ends_with("_value")) {
             frames::evaluate_each(call, exclusion);
         }

@@ -218,10 +218,7 @@ impl Binder<'_> {
         let mut has_row = expr.clone();
         has_row.args[0] = Expr::TRUE;
         let is_outside = self.result_of(has_row, level).unary(Unary::IsNull);
-        let is_outside = match &expr.args[1] {
-            offset if offset.is_constant() => is_outside,
-            offset => is_outside.and(offset.clone().unary(Unary::IsNotNull)),
-        };
+        let is_outside = is_outside.and(expr.args[1].clone().unary(Unary::IsNotNull));
         Ok(Expr::case([is_outside, default, self.result_of(expr, level)]))
     }
 }
