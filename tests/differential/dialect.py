@@ -1,6 +1,6 @@
 """Compares the PostgreSQL dialect with PostgreSQL: names, types and values.
 
-Each line of dialect.sql, writes.sql and types.sql runs on both, and must succeed or fail on both.
+Each line of the other .sql files runs on both, and must succeed or fail on both.
 Each of prepared.sql, except an ALTER, is only described, with its parameters and column sizes.
 """
 
@@ -81,7 +81,7 @@ def main():
     parser.add_argument("--binary", type=Path, required=True, help="the alluvium binary")
     parser.add_argument("zones", nargs="+", help="each as the operand of SET TIME ZONE")
     options = parser.parse_args()
-    files = ("dialect.sql", "writes.sql", "types.sql")
+    files = ("dialect.sql", "writes.sql", "types.sql", "library.sql")
     script = [(line, None) for name in files for line in statements(name)]
     failures = 0
     with Postgres() as postgres, Alluvium(options.binary) as alluvium:

@@ -21,6 +21,9 @@ pub enum Error {
     /// A value would take too much memory.
     #[error("exceeds the limit of {} bytes", scaled(GROWTH_BYTES_MAX))]
     TooLarge,
+    /// The statement was cancelled.
+    #[error("query was cancelled")]
+    Cancelled,
     /// A failed conversion of an argument or the result, or an arithmetic error.
     #[error(transparent)]
     Arrow {

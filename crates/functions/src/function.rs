@@ -12,7 +12,7 @@ use arrow::datatypes::DataType;
 use crate::call::{Call, Group};
 use crate::column::{Column, to_array};
 use crate::error::{Error, Result};
-use crate::limits::{CHUNK_BYTES, GROWTH_BYTES_MAX, RESULT_BYTES_MAX};
+use crate::limits::{CHUNK_BYTES, GROWTH_BYTES_MAX, RESULT_BYTES_MAX, UNCHECKED_ROWS};
 use crate::signature::{Pattern, Signature};
 use crate::types::Type;
 use crate::value::Value;
@@ -96,6 +96,20 @@ impl Function {
     /// # Errors
     /// For the first row that has no result.
     pub fn evaluate(&self, arguments: &[ArrayRef], rows: usize, to: &DataType) -> Result<ArrayRef> {
+        self.evaluate_until(arguments, rows, to, &|| false)
+    }
+
+    /// As [`Self::evaluate`], but it stops between rows once the statement is cancelled.
+    ///
+    /// # Errors
+    /// Also [`Error::Cancelled`].
+    pub fn evaluate_until(
+        &self,
+        arguments: &[ArrayRef],
+        rows: usize,
+        to: &DataType,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<ArrayRef> {
         let signature = &self.overload.signature;
         let defaults = signature.omitted(arguments.len()).iter();
         let defaults = defaults.map(|it| Arc::new(StringArray::from(vec![it.default])) as ArrayRef);
@@ -124,6 +138,7 @@ impl Function {
             Kernel::Scalar(kernel) => {
                 let mut call = Call::new(bytes_max);
                 let mut values = (0..rows).map(|row| match is_complete(row) {
+                    _ if (row + 1) % UNCHECKED_ROWS == 0 && is_cancelled() => Err(Error::Cancelled),
                     true => call.load(&columns, row).and_then(|()| kernel(&call)),
                     false => Ok(Value::Null),
                 });

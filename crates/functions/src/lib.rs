@@ -9,13 +9,16 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "a function concerns a few of SQL's types")]
 
+mod budget;
 mod call;
 mod column;
 mod error;
 mod function;
+mod json_path;
 mod library;
 mod limits;
 mod quoting;
+mod regexp;
 mod resolution;
 mod signature;
 mod types;
@@ -23,7 +26,9 @@ mod value;
 
 pub use error::Error;
 pub use function::Function;
+pub use library::intervals::IntervalTotal;
 pub use quoting::quoted_if_needed;
+pub use regexp::{POSTGRESQL_SYNTAX, linear_pattern};
 pub use resolution::{Kind, is_declared, kind_of, names, parameters, resolve, result_formats};
 pub use types::Type;
 

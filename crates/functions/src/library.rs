@@ -6,11 +6,13 @@ mod arrays;
 mod bytes;
 mod dates;
 mod elements;
-mod intervals;
+mod hashes;
+pub(crate) mod intervals;
 mod json;
 mod numbers;
 mod ordered_sets;
 mod patterns;
+mod series;
 mod templates;
 mod text;
 mod text_search;
@@ -23,13 +25,16 @@ pub(crate) fn all() -> impl Iterator<Item = (&'static str, Kernel)> {
         arrays::FUNCTIONS,
         dates::FUNCTIONS,
         elements::FUNCTIONS,
+        hashes::FUNCTIONS,
         intervals::FUNCTIONS,
         json::access::FUNCTIONS,
         json::construction::FUNCTIONS,
         json::expansion::FUNCTIONS,
         json::modification::FUNCTIONS,
+        json::paths::FUNCTIONS,
         numbers::FUNCTIONS,
         patterns::FUNCTIONS,
+        series::FUNCTIONS,
         templates::FUNCTIONS,
         text::FUNCTIONS,
         text_search::FUNCTIONS,
@@ -40,6 +45,7 @@ pub(crate) fn all() -> impl Iterator<Item = (&'static str, Kernel)> {
     let aggregates = json::construction::AGGREGATES
         .into_iter()
         .chain(intervals::AGGREGATES)
+        .chain(text::AGGREGATES)
         .chain(bytes::AGGREGATES)
         .map(|it| (it.0, Kernel::Aggregate(it.1)));
     let ordered = ordered_sets::AGGREGATES.map(|it| (it.0, Kernel::OrderedSet(it.1)));

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use alluvium_stdx::Prng;
-use arrow::array::{ArrayRef, StringArray};
+use arrow::array::{ArrayRef, AsArray as _, StringArray};
 use arrow::datatypes::DataType;
 
 use crate::signature::{Pattern, Signature};
-use crate::{Error, Type, library, resolve};
+use crate::{Error, POSTGRESQL_SYNTAX, Type, library, linear_pattern, resolve};
 
 fn text(value: &str) -> ArrayRef {
     Arc::new(StringArray::from(vec![value]))
@@ -97,4 +97,76 @@ fn extreme_arguments_give_a_value_of_the_declared_type_or_an_error() {
             }
         }
     }
+}
+
+/// Returns the text of a result, or the SQLSTATE of an error.
+fn outcome(name: &str, arguments: &[&str]) -> String {
+    let function = resolve(name, &vec![Type::Unknown; arguments.len()]).expect(name);
+    let arguments = Vec::from_iter(arguments.iter().copied().map(text));
+    match function.evaluate(&arguments, 1, &DataType::Utf8) {
+        Ok(result) => result.as_string::<i32>().value(0).to_owned(),
+        Err(Error::Argument { sqlstate, .. }) => sqlstate.to_owned(),
+        Err(other) => other.to_string(),
+    }
+}
+
+fn count(text: &str, pattern: &str) -> String {
+    outcome("regexp_count", &[text, &format!("{POSTGRESQL_SYNTAX}{pattern}")])
+}
+
+#[test]
+fn a_plain_pattern_is_translated_to_itself() {
+    assert_eq!(linear_pattern(r"^a\.b$").as_deref(), Some(r"^a\.b$"));
+    assert_eq!(linear_pattern(r"\y{a}\<").as_deref(), Some(r"\b\{a\}<"));
+    assert_eq!([linear_pattern("a(?=b)"), linear_pattern(r"(a)\1")], [None, None]);
+}
+
+#[test]
+fn a_pattern_that_only_rust_accepts_keeps_its_meaning() {
+    assert_eq!(count("é1a", r"\p{L}"), "2");
+    assert_eq!(count("a\nb", r"(?P<all>a.b)"), "1");
+    assert_eq!(count("a", "(a"), "2201B");
+}
+
+#[test]
+fn a_long_repetition_of_a_class_is_matched() {
+    let pattern = "^[[:alnum:]]{1,255}$";
+    assert_eq!(linear_pattern(pattern), None);
+    assert_eq!([255, 256].map(|it| count(&"é".repeat(it), pattern)), ["1", "0"]);
+}
+
+#[test]
+fn look_around_and_lazy_quantifiers_take_linear_time() {
+    let long = "<a>".repeat(20_000);
+    assert_eq!(count(&long, "<.*?>"), "20000");
+    assert_eq!(count(&long, "a(?=.*>)(?<!b.*)"), "20000");
+    assert_eq!(count(&long, "(?=(.*)*b)"), "0");
+}
+
+#[test]
+fn the_work_of_a_back_reference_is_bounded() {
+    assert_eq!(count(&"a".repeat(3_000), r"^(a*)(a*)(a*)\1\2\3$"), "54000");
+}
+
+#[test]
+fn the_work_and_the_depth_of_a_path_are_bounded() {
+    let exists = |document, path: String| outcome("jsonb_path_exists", &[document, &path]);
+    assert_eq!(exists("1", format!("${}.a", "[0,0,0,0]".repeat(40))), "54000");
+    assert_eq!(exists("1", format!("{}${}", "(".repeat(256), ")".repeat(256))), "true");
+    assert_eq!(exists("1", format!("${}", "[0]".repeat(256))), "true");
+    assert_eq!(exists("1", format!("${}{}", "?(exists(@".repeat(85), "))".repeat(85))), "true");
+    assert_eq!(exists("1", "(".repeat(100_000)), "54001");
+}
+
+#[test]
+fn a_part_of_a_path_that_is_not_implemented_is_refused() {
+    assert_eq!(outcome("jsonpathin", &["$.datetime()"]), "0A000");
+    assert_eq!(outcome("jsonb_path_query_first", &[r#"[{"a": 1}]"#, "$.keyvalue()"]), "0A000");
+}
+
+#[test]
+fn a_cancelled_call_stops_between_rows() {
+    let function = resolve("hashtext", &[Type::Text]).expect("it is declared");
+    let result = function.evaluate_until(&[text("a")], 100, &DataType::Int32, &|| true);
+    assert!(matches!(result, Err(Error::Cancelled)));
 }

@@ -122,11 +122,15 @@ impl Value<'_> {
         }
     }
 
-    /// Orders two values of one type other than an array. NULL comes last, and NaN before it.
+    /// Orders two values of one type. NULL comes last, and NaN before it.
     pub(crate) fn compare(&self, other: &Self) -> Ordering {
         match (self, other) {
             (Self::Null, _) | (_, Self::Null) => self.is_null().cmp(&other.is_null()),
             (Self::Integer(one), Self::Integer(other)) => one.cmp(other),
+            (Self::Array(one), Self::Array(other)) => {
+                let mut pairs = one.iter().zip(other).map(|(one, other)| one.compare(other));
+                pairs.find(|it| it.is_ne()).unwrap_or(one.len().cmp(&other.len()))
+            }
             (Self::Real(_) | Self::Double(_), _) | (_, Self::Real(_) | Self::Double(_)) => {
                 let (one, other) = (self.double(), other.double());
                 one.partial_cmp(&other).unwrap_or_else(|| one.is_nan().cmp(&other.is_nan()))

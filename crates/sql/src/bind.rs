@@ -13,6 +13,7 @@ mod from;
 mod grouping;
 mod hypothetical;
 mod joins;
+mod json;
 mod literals;
 mod names;
 mod oid_aliases;

@@ -12,6 +12,7 @@ pub mod ddl;
 mod dispatch;
 mod error;
 mod expressions;
+mod json_object;
 mod keywords;
 mod limits;
 pub mod markers;

@@ -24,6 +24,9 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("array_replace(T[], T?, T?) T[]", replace),
     ("array_fill(T?, int[]) T[]", fill),
     ("trim_array(T[], int) T[]", trim),
+    // `array_sort`: whether it descends, and whether NULLs come first.
+    ("array_sorted(any, boolean = false) any", |call| sorted(&call[0], [&call[1], &call[1]])),
+    ("array_sorted(any, boolean, boolean) any", |call| sorted(&call[0], [&call[1], &call[2]])),
     // `array_dims`.
     ("array_bounds(anyshape) text", |call| {
         Ok(call[0]
@@ -46,6 +49,18 @@ pub(super) const FUNCTIONS: Scalars = &[
     }),
     ("array_out(any) text", |call| Ok(call[0].to_string().into())),
 ];
+
+fn sorted<'a>(array: &Value<'a>, order: [&Value<'_>; 2]) -> Result<Value<'a>> {
+    let Value::Array(elements) = array else {
+        return Err(with_state("42883", "array_sort takes an array"));
+    };
+    let (mut elements, [descends, nulls_first]) = (elements.clone(), order.map(Value::is_true));
+    elements.sort_by(|one, other| {
+        let is_reversed = if one.is_null() || other.is_null() { nulls_first } else { descends };
+        if is_reversed { other.compare(one) } else { one.compare(other) }
+    });
+    Ok(Value::Array(elements))
+}
 
 fn is_same(one: &Value<'_>, other: &Value<'_>) -> bool {
     one.compare(other).is_eq()

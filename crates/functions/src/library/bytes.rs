@@ -7,6 +7,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use super::Scalars;
 use super::text::substring;
 use crate::call::Call;
+use crate::call::Group;
 use crate::error::{Error, Result, invalid_parameter, invalid_text, with_state};
 use crate::function::Aggregate;
 use crate::value::Value;
@@ -145,19 +146,21 @@ fn convert_to<'a>(call: &Call<'a>) -> Result<Value<'a>> {
 
 /// `string_agg`.
 pub(super) const AGGREGATES: [(&str, Aggregate); 1] =
-    [("bytea_agg(bytea, bytea?) bytea", |group| {
-        let mut out = Vec::new();
-        for nth in 0..group.rows.len() {
-            out.extend(
-                group.value(1, nth)?.non_null().filter(|_| 0 < nth).map_or(&[][..], Value::bytes),
-            );
-            out.extend(group.value(0, nth)?.bytes());
-            if group.bytes_max < out.len() {
-                return Err(Error::TooLarge);
-            }
+    [("bytea_agg(bytea, bytea?) bytea", |group| joined(group).map(Value::from))];
+
+/// Joins the values of a group. Each but the first follows its own separator.
+pub(super) fn joined(group: &Group<'_>) -> Result<Vec<u8>> {
+    let mut out = Vec::new();
+    for nth in 0..group.rows.len() {
+        let separator = group.value(1, nth)?;
+        out.extend(separator.non_null().filter(|_| 0 < nth).map_or(&[][..], Value::bytes));
+        out.extend(group.value(0, nth)?.bytes());
+        if group.bytes_max < out.len() {
+            return Err(Error::TooLarge);
         }
-        Ok(out.into())
-    })];
+    }
+    Ok(out)
+}
 
 fn trimmed(call: &[Value<'_>], [at_start, at_end]: [bool; 2]) -> Value<'static> {
     let (bytes, removed) =

@@ -1,6 +1,8 @@
 //! Functions and operators of intervals. A month counts as 30 days, and a day as 24 hours.
 
-use arrow::datatypes::IntervalMonthDayNano as Interval;
+use alluvium_rows::cast::cast;
+use arrow::array::{ArrayRef, AsArray as _};
+use arrow::datatypes::{IntervalMonthDayNano as Interval, IntervalMonthDayNanoType};
 use arrow::error::ArrowError;
 use bigdecimal::ToPrimitive as _;
 use chrono::{Datelike as _, NaiveDateTime, TimeDelta, Timelike as _};
@@ -9,6 +11,7 @@ use super::Scalars;
 use crate::call::{Call, Group};
 use crate::error::{Result, datetime_overflow, invalid_parameter, out_of_range};
 use crate::function::Aggregate;
+use crate::types::Type;
 use crate::value::{DAY, HOUR, MINUTE, SECOND, Value, span};
 
 const MICROS_PER_DAY: f64 = 86_400e6;
@@ -60,11 +63,47 @@ pub(super) const FUNCTIONS: Scalars = &[
 
 /// `sum` and `avg`.
 pub(super) const AGGREGATES: [(&str, Aggregate); 2] = [
-    ("interval_sum(interval) interval", |group| of_fields(total(group)?)),
-    ("interval_avg(interval) interval", |group| {
-        of_fields(scaled(total(group)?, &|part| part / group.rows.len() as f64)?)
-    }),
+    ("interval_sum(interval) interval", |group| total(group, false)),
+    ("interval_avg(interval) interval", |group| total(group, true)),
 ];
+
+/// The months, days and nanoseconds of some intervals, and their number.
+#[derive(Debug, Default)]
+pub struct IntervalTotal(pub [i128; 4]);
+
+impl IntervalTotal {
+    /// Adds intervals or durations, or with a `sign` of -1 removes them.
+    ///
+    /// # Errors
+    /// If a duration is too long for an interval.
+    pub fn add_all(&mut self, values: &ArrayRef, sign: i128) -> Result<()> {
+        let values = cast(values, &Type::Interval.data_type())?;
+        let all = values.as_primitive::<IntervalMonthDayNanoType>().iter().flatten();
+        all.for_each(|it| self.add(it, sign));
+        Ok(())
+    }
+
+    fn add(&mut self, interval: Interval, sign: i128) {
+        let parts = fields(interval).into_iter().chain([1]);
+        self.0.iter_mut().zip(parts).for_each(|(sum, part)| *sum += sign * part);
+    }
+
+    /// Returns their sum or their average, unless there are none. The hours of a sum become days
+    /// only beyond the 292 years that an interval holds as time.
+    ///
+    /// # Errors
+    /// If an interval cannot hold the result.
+    pub fn result(&self, is_average: bool) -> Result<Option<Interval>> {
+        let ([months, days, nanos, count], day) = (self.0, i128::from(DAY));
+        let total = match count {
+            0 => return Ok(None),
+            _ if is_average => scaled([months, days, nanos], &|part| part / count as f64)?,
+            _ if i64::try_from(nanos).is_err() => [months, days + nanos / day, nanos % day],
+            _ => [months, days, nanos],
+        };
+        Ok(Some(of_fields(total)?.interval()))
+    }
+}
 
 /// Months, days and nanoseconds, in a type in which their arithmetic does not overflow.
 pub(super) type Fields = [i128; 3];
@@ -103,11 +142,12 @@ pub(super) fn scaled([months, days, nanos]: Fields, scale: &dyn Fn(f64) -> f64) 
     Ok([whole(months)?, whole(days)?, whole(micros)? * 1_000])
 }
 
-fn total(group: &Group<'_>) -> Result<Fields> {
-    (0..group.rows.len()).try_fold([0; 3], |sum, nth| {
-        let next = fields(group.value(0, nth)?.interval());
-        Ok([0, 1, 2].map(|it| sum[it] + next[it]))
-    })
+fn total<'a>(group: &Group<'a>, is_average: bool) -> Result<Value<'a>> {
+    let mut total = IntervalTotal::default();
+    for nth in 0..group.rows.len() {
+        total.add(group.value(0, nth)?.interval(), 1);
+    }
+    Ok(total.result(is_average)?.map(Value::Interval).into())
 }
 
 /// Rounds to some decimal places of a second, half away from zero.

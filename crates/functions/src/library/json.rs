@@ -13,6 +13,7 @@ pub(super) mod access;
 pub(super) mod construction;
 pub(super) mod expansion;
 pub(super) mod modification;
+pub(super) mod paths;
 
 /// Parses the outermost level of a document.
 fn level(text: &str) -> Result<Json<'_>> {

@@ -1,31 +1,33 @@
-//! Functions of regular expressions. The syntax of a pattern is that of the `regex` crate.
+//! Functions of regular expressions. [`crate::regexp`] has the syntax of a pattern.
 
+use std::ops::Range;
 use std::rc::Rc;
 
-use regex::{Captures, Match, Regex};
-
 use super::Scalars;
+use crate::budget::Budget;
 use crate::call::Call;
 use crate::error::{Result, invalid_parameter, with_state};
+use crate::regexp::{Pattern, Spans};
 use crate::value::Value;
 
 /// The text is always the first argument, and the pattern the second.
 pub(super) const FUNCTIONS: Scalars = &[
     ("regexp_like(text, text, text) boolean", |call| {
-        Ok(compiled(call, call[2].text())?.is_match(call[0].text()).into())
+        Ok(compiled(call, call[2].text())?.is_match(call[0].text(), &budget(call))?.into())
     }),
     ("regexp_match(text, text, text = '') text[]", |call| {
-        let found = compiled(call, call[2].text())?.captures(call[0].text());
+        let found = first_match(call, &*compiled(call, call[2].text())?)?;
         found.map_or(Ok(Value::Null), |it| groups(call, &it))
     }),
     // The rows of `regexp_matches`.
     ("regexp_match_all(text, text, text = '') text[][]", all_groups),
     ("regexp_count(text, text, int = 1, text = '') int", |call| {
-        let pattern = compiled(call, call[3].text())?;
-        Ok(matches(&pattern, call[0].text(), counted(&call[2], 1)?).count().into())
+        let (pattern, budget) = (compiled(call, call[3].text())?, budget(call));
+        let mut all = pattern.matches(call[0].text(), counted(&call[2], 1)?, false, &budget);
+        Ok(all.try_fold(0_usize, |count, found| found.map(|_| count + 1))?.into())
     }),
     ("regexp_substr(text, text, int = 1, int = 1, text = '', int = 0) text", |call| {
-        Ok(nth_match(call, &call[4], &call[5])?.map(|it| it.as_str()).into())
+        Ok(part(call, nth_match(call, &call[4], &call[5])?))
     }),
     ("regexp_instr(text, text, int = 1, int = 1, int = 0, text = '', int = 0) int", position),
     ("regexp_replace(text, text, text, text = '') text", |call| {
@@ -37,47 +39,30 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("regexp_split_to_array(text, text, text = '') text[]", split),
     // `substring(text FROM pattern)`.
     ("substr(text, text) text", |call| {
-        let found = compiled(call, "")?.captures(call[0].text());
-        Ok(found.and_then(|it| it.get(usize::from(1 < it.len()))).map(|it| it.as_str()).into())
+        let found = first_match(call, &*compiled(call, "")?)?;
+        Ok(part(call, found.and_then(|it| it[usize::from(1 < it.len())].clone())))
     }),
-    // `SIMILAR TO`, and `substring(text SIMILAR pattern ESCAPE escape)`.
+    // `SIMILAR TO`, and `substring(text SIMILAR pattern ESCAPE escape)`, in each syntax.
     ("similar_to_regex(text, text) text", |call| {
         Ok(similar(call[0].text(), call[1].text())?.into())
     }),
+    ("similar_to_escape(text, text = \\) text", |call| {
+        Ok(similar_in_postgresql(call[0].text(), call[1].text())?.into())
+    }),
     ("substr(text, text, text) text", |call| {
         let (pattern, escape) = (call[1].text(), call[2].text());
-        let found = call
-            .cached([pattern, escape], || parse(&similar(pattern, escape)?))?
-            .captures(call[0].text());
-        Ok(found.and_then(|it| it.get(it.len() - 1)).map(|it| it.as_str()).into())
+        let parse = || Pattern::new(&similar(pattern, escape)?, "");
+        let found = first_match(call, &*call.cached([pattern, escape], parse)?)?;
+        Ok(part(call, found.and_then(|mut it| it.pop()?)))
     }),
 ];
 
-fn compiled(call: &Call<'_>, flags: &str) -> Result<Rc<Regex>> {
-    call.cached([call[1].text(), flags], || {
-        let mut pattern = String::new();
-        for flag in flags.chars() {
-            match flag {
-                'i' | 'm' | 's' | 'u' | 'x' | 'R' | 'U' => pattern.push_str(&format!("(?{flag})")),
-                'c' => pattern.push_str("(?-i)"),
-                'n' => pattern.push_str("(?m-s)"),
-                'p' => pattern.push_str("(?-ms)"),
-                't' => pattern.push_str("(?-x)"),
-                'w' => pattern.push_str("(?ms)"),
-                'q' => {}
-                _ => {
-                    return Err(invalid_parameter(format!(
-                        "invalid regular expression flag {flag:?}"
-                    )));
-                }
-            }
-        }
-        match flags.contains('q') {
-            true => pattern.push_str(&regex::escape(call[1].text())),
-            false => pattern.push_str(call[1].text()),
-        }
-        parse(&pattern)
-    })
+fn compiled(call: &Call<'_>, flags: &str) -> Result<Rc<Pattern>> {
+    call.cached([call[1].text(), flags], || Pattern::new(call[1].text(), flags))
+}
+
+fn budget(call: &Call<'_>) -> Budget {
+    Budget::new("the regular expression", call[0].text().len())
 }
 
 /// Returns by how much an argument exceeds its least valid value.
@@ -87,62 +72,69 @@ fn counted(argument: &Value<'_>, least: i64) -> Result<usize> {
     })
 }
 
-/// Returns the matches after `skipped` characters. Unlike the crate's own iterator, and like
-/// PostgreSQL, it finds an empty match right after another match.
-fn matches<'t>(
-    pattern: &Regex,
-    text: &'t str,
-    skipped: usize,
-) -> impl Iterator<Item = Captures<'t>> {
-    let mut start = text.char_indices().map(|it| it.0).chain([text.len()]).nth(skipped);
-    std::iter::from_fn(move || {
-        let found = pattern.captures_at(text, start?)?;
-        let whole = found.get_match();
-        start = match whole.is_empty() {
-            true => text[whole.end()..].chars().next().map(|it| whole.end() + it.len_utf8()),
-            false => Some(whole.end()),
-        };
-        Some(found)
-    })
+fn part(call: &Call<'_>, span: Option<Range<usize>>) -> Value<'static> {
+    span.map(|it| &call[0].text()[it]).into()
+}
+
+fn whole(found: &Spans) -> Range<usize> {
+    found[0].clone().expect("the first span is that of the match")
+}
+
+fn first_match(call: &Call<'_>, pattern: &Pattern) -> Result<Option<Spans>> {
+    pattern.matches(call[0].text(), 0, true, &budget(call)).next().transpose()
+}
+
+/// Skips some matches, but no error.
+fn after(
+    count: usize,
+    matches: impl Iterator<Item = Result<Spans>>,
+) -> impl Iterator<Item = Result<Spans>> {
+    matches.enumerate().filter(move |(nth, it)| count <= *nth || it.is_err()).map(|it| it.1)
 }
 
 /// The third and fourth arguments are the start, and the number of the match.
-fn nth_match<'c>(
-    call: &'c Call<'_>,
+fn nth_match(
+    call: &Call<'_>,
     flags: &Value<'_>,
     group: &Value<'_>,
-) -> Result<Option<Match<'c>>> {
+) -> Result<Option<Range<usize>>> {
     let (pattern, group) = (compiled(call, flags.text())?, counted(group, 0)?);
-    let found = matches(&pattern, call[0].text(), counted(&call[2], 1)?).nth(counted(&call[3], 1)?);
     // A pattern without groups is its own first group.
-    Ok(found.and_then(|it| it.get(if (group, it.len()) == (1, 1) { 0 } else { group })))
+    let group = if (group, pattern.groups()) == (1, 0) { 0 } else { group };
+    let budget = budget(call);
+    let all = pattern.matches(call[0].text(), counted(&call[2], 1)?, 0 < group, &budget);
+    let found = after(counted(&call[3], 1)?, all).next().transpose()?;
+    Ok(found.and_then(|it| it.get(group)?.clone()))
 }
 
 fn position<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     let found = nth_match(call, &call[5], &call[6])?;
     let offset = match call[4].integer() {
-        0 => found.map(|it| it.start()),
-        1 => found.map(|it| it.end()),
+        0 => found.map(|it| it.start),
+        1 => found.map(|it| it.end),
         other => return Err(invalid_parameter(format!("endoption is 0 or 1, not {other}"))),
     };
     Ok(offset.map_or(0, |offset| call[0].text()[..offset].chars().count() + 1).into())
 }
 
-fn groups<'a>(call: &Call<'a>, found: &Captures<'_>) -> Result<Value<'a>> {
+fn groups<'a>(call: &Call<'a>, found: &Spans) -> Result<Value<'a>> {
     let groups = found.iter().skip(usize::from(1 < found.len()));
     call.reserve(groups.clone().flatten().map(|it| it.len()).sum())?;
-    Ok(Value::Array(groups.map(|group| group.map(|it| it.as_str()).into()).collect()))
+    Ok(Value::Array(groups.map(|group| part(call, group.clone())).collect()))
 }
 
 /// Replaces the match with this number, or all for zero.
 fn replace<'a>(call: &Call<'a>, skipped: usize, nth: usize, flags: &str) -> Result<Value<'a>> {
     let (text, pattern) = (call[0].text(), compiled(call, &flags.replace('g', ""))?);
-    let chosen = matches(&pattern, text, skipped).skip(nth.saturating_sub(1));
+    let budget = budget(call);
+    let all = pattern.matches(text, skipped, call[2].text().contains('\\'), &budget);
     let (mut out, mut copied) = (String::new(), 0);
-    for found in chosen.take(if nth == 0 { usize::MAX } else { 1 }) {
-        out.push_str(&text[copied..found.get_match().start()]);
-        copied = found.get_match().end();
-        let group = |number: u8| found.get(number.into()).map_or("", |it| it.as_str());
+    for found in after(nth.saturating_sub(1), all).take(if nth == 0 { usize::MAX } else { 1 }) {
+        let found = found?;
+        out.push_str(&text[copied..whole(&found).start]);
+        copied = whole(&found).end;
+        let span = |number: u8| found.get(usize::from(number)).cloned().flatten();
+        let group = |number| span(number).map_or("", |it| &text[it]);
         let mut rest = call[2].text();
         while let Some((plain, escape)) = rest.split_once('\\') {
             let (meaning, length) = match escape.as_bytes().first() {
@@ -164,10 +156,13 @@ fn replace<'a>(call: &Call<'a>, skipped: usize, nth: usize, flags: &str) -> Resu
 fn split<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     let (text, pattern) = (call[0].text(), compiled(call, call[2].text())?);
     let (mut parts, mut start) = (Vec::new(), 0);
-    for found in pattern.find_iter(text).filter(|it| 0 < it.end() && it.start() < text.len()) {
-        call.reserve(size_of_val(parts.as_slice()))?;
-        parts.push(Value::from(&text[start..found.start()]));
-        start = found.end();
+    for found in pattern.matches(text, 0, false, &budget(call)) {
+        let found = whole(&found?);
+        if start < found.end && found.start < text.len() {
+            call.reserve(size_of_val(parts.as_slice()))?;
+            parts.push(Value::from(&text[start..found.start]));
+            start = found.end;
+        }
     }
     parts.push(text[start..].into());
     Ok(Value::Array(parts))
@@ -179,8 +174,9 @@ fn all_groups<'a>(call: &Call<'a>) -> Result<Value<'a>> {
         compiled(call, &flags.replace('g', ""))?,
         if flags.contains('g') { usize::MAX } else { 1 },
     );
-    let mut bytes = 0;
-    let rows = matches(&pattern, call[0].text(), 0).take(count).map(|found| {
+    let (mut bytes, budget) = (0, budget(call));
+    let rows = pattern.matches(call[0].text(), 0, true, &budget).take(count).map(|found| {
+        let found = found?;
         let row = groups(call, &found)?;
         bytes += row.len_bytes() + size_of::<Value<'_>>() * (1 + found.len());
         call.reserve(bytes).map(|()| row)
@@ -188,13 +184,28 @@ fn all_groups<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     rows.collect::<Result<_>>().map(Value::Array)
 }
 
-fn parse(pattern: &str) -> Result<Regex> {
-    Regex::new(pattern).map_err(|why| with_state("2201B", why.to_string()))
-}
-
 /// Translates a pattern of `SIMILAR TO`. Its only group is the part between escaped double quotes,
 /// before which as little as possible is matched.
 fn similar(pattern: &str, escape: &str) -> Result<String> {
+    Ok(match &similar_parts(pattern, escape, &['&', '~'])?[..] {
+        [before, wanted] => format!("(?s)^(?U:{before})({wanted})$"),
+        [before, wanted, after] => format!("(?s)^(?U:{before})({wanted})(?:{after})$"),
+        all => format!("(?s)^(?:{})$", all[0]),
+    })
+}
+
+/// As [`similar`], in PostgreSQL's syntax.
+fn similar_in_postgresql(pattern: &str, escape: &str) -> Result<String> {
+    Ok(match &similar_parts(pattern, escape, &[])?[..] {
+        [before, wanted] => format!("^(?:{before}){{1,1}}?({wanted})$"),
+        [before, wanted, after] => format!("^(?:{before}){{1,1}}?({wanted}){{1,1}}(?:{after})$"),
+        all => format!("^(?:{})$", all[0]),
+    })
+}
+
+/// Translates the parts between escaped double quotes. The target syntax may have further `special`
+/// characters.
+fn similar_parts(pattern: &str, escape: &str, special: &[char]) -> Result<Vec<String>> {
     if 1 < escape.chars().count() {
         return Err(with_state(
             "22025",
@@ -222,7 +233,8 @@ fn similar(pattern: &str, escape: &str) -> Result<String> {
             ('%', 0) => out.push_str(".*"),
             ('_', 0) => out.push('.'),
             ('(', 0) => out.push_str("(?:"),
-            ('\\' | '&' | '~', _) | ('.' | '^' | '$', 0) => out.extend(['\\', symbol]),
+            ('\\', _) | ('.' | '^' | '$', 0) => out.extend(['\\', symbol]),
+            _ if special.contains(&symbol) => out.extend(['\\', symbol]),
             _ => {
                 brackets = (brackets + usize::from(symbol == '['))
                     .saturating_sub(usize::from(symbol == ']'));
@@ -230,10 +242,9 @@ fn similar(pattern: &str, escape: &str) -> Result<String> {
             }
         }
     }
-    match &parts[..] {
-        [] => Ok(format!("(?s)^(?:{out})$")),
-        [before] => Ok(format!("(?s)^(?U:{before})({out})$")),
-        [before, wanted] => Ok(format!("(?s)^(?U:{before})({wanted})(?:{out})$")),
+    parts.push(out);
+    match parts.len() {
+        ..=3 => Ok(parts),
         _ => Err(with_state("2200C", "a pattern has at most two escaped double quotes")),
     }
 }

@@ -2,6 +2,7 @@
 
 use super::Scalars;
 use crate::error::{Result, invalid_text, with_state};
+use crate::function::Aggregate;
 use crate::limits::FORMAT_BYTES_MAX;
 use crate::quoting::quoted_if_needed;
 use crate::value::Value;
@@ -31,6 +32,11 @@ pub(super) const FUNCTIONS: Scalars = &[
         Ok(like_escape(call[0].text(), call[1].text())?.into())
     }),
 ];
+
+/// `string_agg` with a computed separator.
+pub(super) const AGGREGATES: [(&str, Aggregate); 1] = [("text_agg(text, text?) text", |group| {
+    Ok(String::from_utf8(super::bytes::joined(group)?).expect("it joins texts").into())
+})];
 
 /// The second and third arguments are the start, which may be before the first item, and a count.
 pub(super) fn substring<T>(

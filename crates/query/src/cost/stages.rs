@@ -21,7 +21,8 @@ use datafusion::physical_expr::expressions::Column;
 use crate::memory::long_values::may_be_long;
 
 /// The functions whose states are about as large as their result, and can be merged in any order.
-const MERGEABLE: [&str; 7] = ["avg", "bool_and", "bool_or", "count", "max", "min", "sum"];
+const MERGEABLE: [&str; 8] =
+    ["avg", "bool_and", "bool_or", "count", "max", "min", "sum", "wide_avg"];
 
 /// Returns the two stages of a call with `GROUP BY`, if it has them. The first makes the column
 /// `states`, and the second reads it.

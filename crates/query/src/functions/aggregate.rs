@@ -23,6 +23,7 @@ use datafusion::physical_expr::expressions::Literal;
 
 use alluvium_functions::{Function, Kind, Type};
 
+use super::interval_total::Total;
 use super::{evaluate, resolved};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -110,6 +111,9 @@ impl AggregateUDFImpl for Aggregate {
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> PlanResult<Vec<FieldRef>> {
+        if let Some(total) = Total::of(self.name).filter(|_| !args.is_distinct) {
+            return Ok(total.state_fields(args.name));
+        }
         let list = |(nth, field): (usize, &FieldRef)| {
             let list = DataType::new_list(field.data_type().clone(), true);
             Arc::new(Field::new(format!("{}[{nth}]", args.name), list, true))
@@ -121,6 +125,9 @@ impl AggregateUDFImpl for Aggregate {
         let Some((function, to)) = self.resolved.clone() else {
             return internal_err!("a call of {} was not resolved", self.name);
         };
+        if let Some(total) = Total::of(self.name).filter(|_| !args.is_distinct) {
+            return Ok(Box::new(total));
+        }
         let exprs =
             Vec::from_iter(args.exprs.iter().chain(args.order_bys.iter().map(|it| &it.expr)));
         let mut inputs = Vec::new();

@@ -18,8 +18,10 @@ use alluvium_functions::{Error, Function, Kind, Type};
 pub(crate) mod aggregate;
 pub(crate) mod clock;
 mod column_names;
+mod interval_total;
 pub(crate) mod json;
 mod operators;
+pub(crate) mod patterns;
 mod plain;
 pub(crate) mod scalar;
 
@@ -72,12 +74,16 @@ fn evaluate(
     rows: usize,
     to: &DataType,
 ) -> PlanResult<ArrayRef> {
-    function.evaluate(args, rows, to).map_err(|error| match error {
-        Error::TooLarge => DataFusionError::ResourcesExhausted(format!(
-            "the result of {} {error}",
-            function.name()
-        )),
+    function.evaluate(args, rows, to).map_err(|error| failure(function.name(), error))
+}
+
+fn failure(function: &str, error: Error) -> DataFusionError {
+    match error {
+        Error::TooLarge => {
+            DataFusionError::ResourcesExhausted(format!("the result of {function} {error}"))
+        }
+        Error::Cancelled => DataFusionError::Execution(error.to_string()),
         Error::Arrow { source } => source.into(),
         Error::Argument { .. } => ArrowError::ExternalError(Box::new(error)).into(),
-    })
+    }
 }

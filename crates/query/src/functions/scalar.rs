@@ -8,6 +8,7 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{ScalarValue, internal_err};
 use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::simplify::{ExprSimplifyResult, SimplifyContext};
 use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
@@ -16,7 +17,9 @@ use datafusion::logical_expr::{
 
 use alluvium_functions::{Function, Type};
 
-use super::{QUALIFIER, column_names, evaluate, resolved};
+use super::patterns::as_operator;
+use super::{QUALIFIER, column_names, failure, resolved};
+use crate::cancellation::check_cancelled;
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Unresolved {
@@ -131,12 +134,21 @@ impl ScalarUDFImpl for Resolved {
         Ok(self.to.clone())
     }
 
+    fn simplify(&self, args: Vec<Expr>, info: &SimplifyContext) -> PlanResult<ExprSimplifyResult> {
+        let operator = (self.function.name() == "regexp_like").then(|| as_operator(&args, info));
+        Ok(operator
+            .flatten()
+            .map_or(ExprSimplifyResult::Original(args), ExprSimplifyResult::Simplified))
+    }
+
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
         let is_constant = args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)));
         let arrays = args.args.into_iter().map(|arg| arg.into_array(1));
         let rows = if is_constant { 1 } else { args.number_rows };
-        let result =
-            evaluate(&self.function, &arrays.collect::<PlanResult<Vec<_>>>()?, rows, &self.to)?;
+        let arrays = arrays.collect::<PlanResult<Vec<_>>>()?;
+        let is_cancelled = || check_cancelled(&args.config_options).is_err();
+        let result = self.function.evaluate_until(&arrays, rows, &self.to, &is_cancelled);
+        let result = result.map_err(|error| failure(self.function.name(), error))?;
         Ok(match is_constant {
             true => ColumnarValue::Scalar(ScalarValue::try_from_array(&result, 0)?),
             false => ColumnarValue::Array(result),

@@ -28,7 +28,7 @@ use crate::memory::output_size::{BoundConcat, BoundFunctions, bounded, bounded_s
 use crate::semantics;
 use crate::semantics::any_list::AnyToInList;
 use crate::semantics::bytea::ByteaLiterals;
-use crate::semantics::checked_sum::checked_sum;
+use crate::semantics::checked_sum::{checked_averages, checked_sum};
 use crate::semantics::integer_overflow::CheckIntegers;
 use crate::stores::QueryStores;
 use crate::vector;
@@ -93,8 +93,10 @@ impl SharedSession {
         template.register_function_rewrite(Arc::new(CheckIntegers)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(AnyToInList)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(ByteaLiterals)).map_err(Error::setup)?;
-        drop(template.register_udaf(Arc::new(checked_sum())).map_err(Error::setup)?);
-        drop(template.register_udaf(Arc::new(bounded_string_agg())).map_err(Error::setup)?);
+        for aggregate in [checked_sum(), bounded_string_agg()].into_iter().chain(checked_averages())
+        {
+            drop(template.register_udaf(Arc::new(aggregate)).map_err(Error::setup)?);
+        }
         let mut functions: Vec<Arc<ScalarUDF>> = Vec::new();
         // The size limit is outermost, because it applies to a whole batch.
         for wrapped in [paced, bounded] {

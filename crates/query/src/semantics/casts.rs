@@ -62,6 +62,8 @@ fn is_ours(from: &DataType, to: &DataType) -> bool {
         // Arrow would make a list of one element.
         (_, DataType::List(_)) if !from.is_nested() => !from.is_null(),
         (DataType::List(from), DataType::List(to)) => is_ours(from.data_type(), to.data_type()),
+        _ if alluvium_rows::cast::is_between_time_and_span(from, to) => true,
+        (DataType::Utf8, DataType::Duration(_)) => true,
         _ if from.is_nested() || to.is_nested() => false,
         _ => from != to && !from.is_null() && can_cast_types(from, to),
     }

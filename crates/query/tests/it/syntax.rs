@@ -30,7 +30,7 @@ async fn a_clause_that_is_not_implemented_is_refused_by_name() {
         ("SELECT a FROM t FETCH FIRST 3 PERCENT ROWS ONLY", "PERCENT"),
         ("SELECT a FROM t LIMIT 2 FETCH FIRST 3 ROWS ONLY", "FETCH together with LIMIT"),
         ("SELECT mod(a) FROM t", "mod"),
-        ("SELECT localtimestamp(3)", "localtimestamp"),
+        ("SELECT localtimestamp(a) FROM t", "localtimestamp"),
         ("SELECT TOP 1 a FROM t", "TOP"),
         ("SELECT a FROM t WITH (NOLOCK)", "hint"),
         ("SELECT abs(DISTINCT a) FROM t", "not an aggregate"),

@@ -94,6 +94,9 @@ impl<'s> Written<'s> {
 
 impl Binder<'_> {
     pub(super) fn call(&mut self, function: &ast::Function) -> Result<Expr> {
+        if let Some(built) = self.json_constructor(function)? {
+            return Ok(built);
+        }
         let written = Written::of(function)?;
         let name = written.call.name.clone();
         if let (super::IN_DIALECT, [_, named]) = (name.as_str(), written.args)
@@ -253,6 +256,13 @@ impl Binder<'_> {
         Ok(match (call.name.as_str(), &mut args[..]) {
             ("localtimestamp", []) => now(DataType::Timestamp(TimeUnit::Nanosecond, None)),
             ("localtime", []) => now(DataType::Time64(TimeUnit::Nanosecond)),
+            ("current_time" | "current_timestamp" | "localtime" | "localtimestamp", [digits]) => {
+                super::precisions::current_time(&call.name, digits)?
+            }
+            ("random", [low, high]) => {
+                let random = self.scalar(Call::named("uuid", 0), Vec::new())?;
+                Expr::call("random_between", [low.take(), high.take(), random])
+            }
             ("mod", [left, right]) => left.take().binary(BinaryOperator::Modulo, right.take()),
             ("age", [since]) => Expr::call("age", [Expr::call("current_date", []), since.take()]),
             ("array_dims", [_]) if self.is_postgresql() => Expr::call("array_bounds", args),
@@ -277,8 +287,11 @@ impl Binder<'_> {
                 Expr::call("json_contains", [whole.take(), part.take()])
             }
             ("date", [value]) => value.take().cast(DataType::Date32),
-            ("gen_random_uuid", []) => {
-                let text = self.scalar(Call { name: "uuid".to_owned(), ..call }, args)?;
+            (name @ ("gen_random_uuid" | "uuidv4" | "uuidv7"), []) => {
+                let mut text = self.scalar(Call::named("uuid", 0), Vec::new())?;
+                if name == "uuidv7" {
+                    text = self.scalar(Call::named("uuid_with_time", 1), vec![text])?;
+                }
                 Kind::Format { to: TextFormat::Uuid, is_array: false }.of([text])
             }
             (name, _) if is_set_function(name) => {

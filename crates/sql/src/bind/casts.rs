@@ -15,7 +15,7 @@ use crate::expr::{Expr, Kind};
 use crate::types::{NUMERIC_SCALE, as_element, field_of, format_named};
 
 /// Returns the type of the innermost elements of an array type, and its number of dimensions.
-fn element_type(name: &Name) -> (&Name, usize) {
+pub(super) fn element_type(name: &Name) -> (&Name, usize) {
     let Name::Array(
         ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::AngleBracket(element),
     ) = name
@@ -69,6 +69,9 @@ impl Binder<'_> {
             return Ok(rounded);
         }
         if !is_try && let Some(call) = self.text_search_cast(&mut value, name) {
+            return Ok(call);
+        }
+        if !is_try && let Some(call) = super::json::path_cast(&mut value, name) {
             return Ok(call);
         }
         match name {

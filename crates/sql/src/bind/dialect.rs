@@ -43,6 +43,7 @@ fn result_type(function: &str) -> Option<DataType> {
         | "now"
         | "statement_timestamp"
         | "to_timestamp" => DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into())),
+        "localtime" => DataType::Time64(TimeUnit::Microsecond),
         "localtimestamp" => DataType::Timestamp(TimeUnit::Microsecond, None),
         _ => return None,
     })

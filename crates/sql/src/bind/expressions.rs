@@ -125,6 +125,9 @@ impl Binder<'_> {
             return self.row_subquery(left, op, query);
         }
         let mut sides = [left, self.expr(right)?];
+        if let Some(call) = self.path_operator(&op, &mut sides) {
+            return Ok(call);
+        }
         let is_array = |side: &Expr| self.type_of(side).is_nested();
         if sides.iter().any(|it| it.kind == Kind::Unnest)
             && (matches!(
@@ -267,7 +270,9 @@ impl Binder<'_> {
             let escape = escape.map_or(Ok(Expr::text("\\")), |it| {
                 literals::value(&it.value, self.options.dialect)
             })?;
-            args[1] = Expr::call("similar_to_regex", [args[1].take(), escape]);
+            let function =
+                if self.is_postgresql() { "similar_to_escape" } else { "similar_to_regex" };
+            args[1] = Expr::call(function, [args[1].take(), escape]);
         }
         Ok(Kind::Binary(BinaryOperator::PGRegexMatch).of(args))
     }

@@ -6,7 +6,7 @@ use alluvium_types::Dialect;
 use sqlparser::ast::{self, TableFactor};
 
 use super::query::Output;
-use super::records::record_function;
+use super::records::{populate_function, record_function};
 use super::scope::{Clause, Scope};
 use super::{Binder, Reading, parts_of};
 use crate::catalog::Table;
@@ -126,9 +126,15 @@ impl Binder<'_> {
         has_ordinality: bool,
         alias: Option<&ast::TableAlias>,
     ) -> Result<Source> {
+        let name = parts_of(name)?.join(".");
+        let populated = populate_function(&name);
+        let (row, args) = args.split_at(usize::from(populated.is_some()).min(args.len()));
         let (names, args) = self.laterally(|binder| binder.arguments(args))?;
         refuse(&[(names.iter().any(Option::is_some), "a named argument in FROM")])?;
-        let name = parts_of(name)?.join(".");
+        if let Some(function) = populated {
+            refuse(&[(has_ordinality, "WITH ORDINALITY after a function that returns records")])?;
+            return self.populated(function, row, args);
+        }
         let Some(function) = record_function(&name) else {
             return self.function_rows(&name, args, has_ordinality, alias);
         };

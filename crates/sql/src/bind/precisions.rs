@@ -1,10 +1,11 @@
 //! What Arrow's casts lack: precisions of seconds, the fields of intervals, and relative dates.
 
+use arrow::datatypes::{DataType, TimeUnit};
 use sqlparser::ast::{self, DataType as Name, TimezoneInfo};
 
 use super::Binder;
 use crate::error::{Result, invalid};
-use crate::expr::Expr;
+use crate::expr::{Expr, Kind, Literal};
 use crate::types::INTERVAL;
 
 const FIELDS: [&str; 6] = ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"];
@@ -54,6 +55,24 @@ pub(super) fn relative_time(value: &Expr) -> Option<Expr> {
         _ => return None,
     };
     Some(Expr::call("current_date", []).binary(ast::BinaryOperator::Plus, Expr::integer(days)))
+}
+
+/// Binds `current_timestamp(3)` or a relative.
+pub(super) fn current_time(function: &str, precision: &Expr) -> Result<Expr> {
+    let precision = match precision.kind {
+        Kind::Literal(Literal::Int(it)) => u64::try_from(it).ok(),
+        Kind::Literal(Literal::Integer(it)) => u64::try_from(it).ok(),
+        _ => None,
+    };
+    if precision.is_none() {
+        return invalid(format!("the precision of {function} must be a number from 0 to 6"));
+    }
+    let now = Expr::call("round_seconds", [Expr::call("now", []), digits(precision)]);
+    Ok(match function {
+        "current_timestamp" => now,
+        "localtimestamp" => now.cast(DataType::Timestamp(TimeUnit::Microsecond, None)),
+        _ => now.cast(DataType::Time64(TimeUnit::Microsecond)),
+    })
 }
 
 impl Binder<'_> {

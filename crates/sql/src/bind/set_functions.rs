@@ -35,6 +35,7 @@ fn array_columns(function: &str) -> &'static [ArrayColumn] {
         "jsonb_each" => &[(KEY, "jsonb_keys"), (VALUE, "jsonb_values")],
         "jsonb_each_text" => &[(KEY, "jsonb_keys"), (VALUE, "jsonb_value_texts")],
         "jsonb_object_keys" => &[(None, "jsonb_keys")],
+        "jsonb_path_query" => &[(None, "jsonb_path_items")],
         "pg_options_to_table" => {
             &[(Some("option_name"), "pg_option_names"), (Some("option_value"), "pg_option_values")]
         }

@@ -55,7 +55,7 @@ impl Dialect for Bounded {
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
         match ATTEMPTS_LEFT.replace(ATTEMPTS_LEFT.get().saturating_sub(1)) {
             0 => Some(Err(ParserError::RecursionLimitExceeded)),
-            _ => expressions::prefix(parser),
+            _ => expressions::prefix(parser).or_else(|| super::json_object::prefix(parser)),
         }
     }
 

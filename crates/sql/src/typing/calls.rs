@@ -12,17 +12,16 @@ use crate::catalog::{Argument, Signature};
 use crate::error::{Result, invalid};
 use crate::expr::{Call, Evaluator, Expr, Internal, Kind, Literal};
 use crate::sql_type::{SqlType, is_vector};
-use crate::types::INTERVAL;
 
 /// The functions whose result consists of values of their first argument, and of others.
 #[rustfmt::skip]
-const SELECTORS: [&str; 29] = [
+const SELECTORS: [&str; 30] = [
     "array_agg", "array_any_value", "array_append", "array_concat", "array_distinct",
     "array_element", "array_except", "array_fill", "array_intersect", "array_pop_back",
     "array_pop_front", "array_remove", "array_remove_all", "array_repeat", "array_replace",
     "array_replace_all", "array_resize", "array_reverse", "array_slice", "array_slices",
     "array_sort", "array_union", "first_value", "flatten", "last_value", "mode", "nth_value",
-    "percentile_disc", "trim_array",
+    "percentile_disc", "trim_array", "array_sorted",
 ];
 
 /// The functions whose result is a `numeric` in PostgreSQL if no argument is a float.
@@ -142,15 +141,7 @@ impl Types<'_> {
     /// Types an aggregate or a window function.
     fn aggregate(&self, call: &mut Call, args: &mut [Value]) -> Result<SqlType> {
         let callee = self.catalog.callee(&call.name);
-        let first = args.first().map_or(DataType::Null, Value::data_type);
-        let callee = match (callee.name.as_str(), first) {
-            ("sum", INTERVAL) => self.catalog.callee("interval_sum"),
-            ("avg", INTERVAL) => self.catalog.callee("interval_avg"),
-            ("string_agg", DataType::Binary) if self.is_postgresql() => {
-                self.catalog.callee("bytea_agg")
-            }
-            _ => callee,
-        };
+        let callee = self.variant(&callee.name, args).map_or(callee, |it| self.catalog.callee(it));
         (call.name, call.evaluator) = (callee.name, Evaluator::Catalog);
         if printing::is_json(&call.name) {
             self.round_floats(args, true);
@@ -185,6 +176,7 @@ impl Types<'_> {
             return Ok(result);
         }
         self.read_strings(&call, &mut args);
+        self.mark_pattern(&call, &mut args)?;
         self.text_arguments(&call.name, &mut args)?;
         self.localize(&mut callee, &mut args);
         call.name = callee.name;
@@ -243,8 +235,11 @@ impl Types<'_> {
             ("generate_series", all) if !call.is_array => {
                 return match self.series(all) {
                     true => self.call_of("numeric_series", std::mem::take(args)).map(Some),
-                    false => Ok(None),
+                    false => Ok(super::series::local_series(all)),
                 };
+            }
+            ("array_sort", all) if self.sorts_as_postgresql(all) => {
+                return self.call_of("array_sorted", std::mem::take(args)).map(Some);
             }
             ("array_append" | "array_position" | "array_positions", [array, value])
             | ("array_prepend", [value, array])

@@ -63,6 +63,12 @@ pub(super) fn overload(function: &str, args: &[Value]) -> Option<Function> {
     resolve(function, &types_of(args))
 }
 
+/// Returns whether the library evaluates a call.
+pub(super) fn takes(function: &str, args: &[Value]) -> bool {
+    overload(function, args).is_some()
+        && (function == "substr" || choice(function, args) == Choice::Library)
+}
+
 fn resolved(name: &str, types: &[Type]) -> Result<Function> {
     resolve(name, types).map_or_else(
         || {
@@ -131,6 +137,19 @@ fn assign(call: &mut Call, function: Function, to: DataType, args: &mut [Value])
 }
 
 impl Types<'_> {
+    /// Returns whether a call of `array_sort` is PostgreSQL's. The catalog's takes words such as
+    /// `'DESC'`, and puts NULLs first.
+    pub(super) fn sorts_as_postgresql(&self, args: &[Value]) -> bool {
+        let [array, order @ ..] = args else { return false };
+        let is_word = |it: &Value| it.string().is_some_and(|it| it.to_lowercase().ends_with("sc"));
+        let is_boolean = |it: &Value| it.own == SqlType::BOOLEAN;
+        order.first().map_or(self.is_postgresql(), |it| {
+            is_boolean(it) || (self.is_postgresql() && !is_word(it))
+        }) && 0 < array.own.depth()
+            && !array.own.innermost().is_document()
+            && overload("array_sorted", args).is_some()
+    }
+
     /// Types a call of a scalar function that the library has. Returns `None` if it is the
     /// catalog's.
     pub(super) fn of_library(
@@ -166,7 +185,8 @@ impl Types<'_> {
                 && !(self.is_postgresql() && own.is_temporal())
         };
         let to = other.filter(holds_result).unwrap_or(own);
-        let is_unsized = self.is_postgresql() && name == "numeric_series";
+        let is_unsized =
+            self.is_postgresql() && matches!(name, "numeric_series" | "random_between");
         let strftime =
             (by == Choice::ByFormat).then(|| self.with_strftime(call, args)).transpose()?;
         let mut call = Call { arguments: vec![None; args.len()], ..call.clone() };

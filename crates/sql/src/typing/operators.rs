@@ -9,7 +9,7 @@ use super::alternatives::{fits, wider};
 use super::documents::are_documents;
 use super::times::{is_span, is_time, time_to_span};
 use super::value::{Class, Value};
-use super::{Types, comparisons, library, numbers, printing, vectors};
+use super::{Types, comparisons, library, numbers, vectors};
 use crate::error::{Result, invalid};
 use crate::expr::{Expr, Internal, Kind};
 use crate::sql_type::{SqlType, any_vector, is_vector};
@@ -142,6 +142,7 @@ impl Types<'_> {
                 integers.fold(SqlType::Unknown, |common, it| wider(common, &it.own))
             }
             Op::StringConcat => return self.concatenation(sides),
+            _ if is_regex_match(op) => return self.regex_match(op, sides),
             Op::PGExp => return Ok(self.power(sides)),
             Op::PGStartsWith => return self.call_of("starts_with", sides.into()),
             Op::Overlaps if let [Some(one), Some(other)] = sides.clone().map(period) => {
@@ -152,9 +153,6 @@ impl Types<'_> {
                 SqlType::BOOLEAN
             }
             _ => {
-                if self.is_postgresql() && is_regex_match(op) {
-                    printing::match_newlines(&mut sides[1], &mut []);
-                }
                 if matches!(op, Op::AtArrow | Op::ArrowAt) {
                     comparisons::check_call("array_has_all", &sides)?;
                 }

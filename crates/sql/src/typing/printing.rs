@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef};
-use sqlparser::ast::BinaryOperator;
 
 use super::Types;
 use super::casts::read_exactly;
 use super::value::{Class, Value};
 use crate::error::Result;
-use crate::expr::{Expr, Internal};
+use crate::expr::Internal;
 use crate::sql_type::{SqlType, is_vector};
 
 /// Returns whether PostgreSQL prints the values of a type in another way than Arrow does.
@@ -48,25 +47,6 @@ pub(super) fn trim(value: &mut Value) {
     }
 }
 
-/// Makes `.` match a newline, unless the flags among the further arguments turn that off.
-pub(super) fn match_newlines(pattern: &mut Value, rest: &mut [Value]) {
-    let is_text = |it: &Value| it.data_type().is_string();
-    if !is_text(pattern) || pattern.string().is_some_and(|it| !it.contains('.')) {
-        return;
-    }
-    let prefixed = |prefix: &str, text: Expr| Value {
-        expr: Expr::text(prefix).binary(BinaryOperator::StringConcat, text),
-        own: SqlType::TEXT,
-    };
-    match rest.iter_mut().rfind(|it| is_text(it)) {
-        Some(flags) => {
-            let letters = [flags.expr.take(), Expr::text("m"), Expr::text("n")];
-            *flags = prefixed("s", Expr::call_of_catalog("translate", letters));
-        }
-        None => *pattern = prefixed("(?s)", pattern.expr.take()),
-    }
-}
-
 impl Types<'_> {
     /// Rounds floats as the session asks. With `keeps_type` they stay floats, as JSON needs them.
     pub(super) fn round_floats(&self, values: &mut [Value], keeps_type: bool) {
@@ -100,7 +80,7 @@ impl Types<'_> {
         Ok(())
     }
 
-    /// Prepares the arguments of a function that writes them as text, or takes a pattern.
+    /// Prepares the arguments of a function that writes them as text.
     pub(super) fn text_arguments(&self, function: &str, args: &mut [Value]) -> Result<()> {
         match function {
             "array_to_string" | "concat" | "concat_ws" | "format" | "quote_literal"
@@ -125,12 +105,6 @@ impl Types<'_> {
                 }
             }
             _ if !self.is_postgresql() => {}
-            ("regexp_replace", [_, pattern, _, rest @ ..]) => match_newlines(pattern, rest),
-            (_, [_, pattern, rest @ ..])
-                if function.starts_with("regexp_") || (function == "substr" && rest.is_empty()) =>
-            {
-                match_newlines(pattern, rest);
-            }
             ("array_to_string", [array, ..]) => {
                 trim(array);
                 if array.own.depth() == 1 && array.own.element().is(is_printed_element) {

@@ -106,7 +106,9 @@ impl Coercion<'_> {
             args.iter().map(|it| self.value(it.clone())).collect::<Result<Vec<_>>>()?;
         let is_series = matches!(function, "generate_series" | "range");
         let are_fractions = is_series && self.types().series(&mut values);
-        Ok((!are_fractions).then(|| values.into_iter().map(|it| it.expr).collect()))
+        let is_local =
+            function == "generate_series" && super::series::local_series(&values).is_some();
+        Ok((!are_fractions && !is_local).then(|| values.into_iter().map(|it| it.expr).collect()))
     }
 
     fn subqueries(&mut self, expr: &mut Expr) -> Result<()> {
@@ -205,13 +207,13 @@ impl Coercion<'_> {
         Ok(())
     }
 
-    /// Replaces the sort keys of windows that are sums by columns, and returns those. An engine may
+    /// Replaces the keys of windows that are sums by columns, and returns those. An engine may
     /// fail to see that rows are sorted by a date plus a column.
     fn computed_keys(&mut self, calls: &mut [Computed]) -> Vec<Computed> {
         let mut list: Vec<Computed> = Vec::new();
         for (_, Expr { kind, args }) in calls {
             let Kind::Window(call) = kind else { continue };
-            let keys = args.iter_mut().rev().take(call.order.len());
+            let keys = args.iter_mut().skip(call.arguments.len() + usize::from(call.has_filter));
             for key in keys.filter(|it| {
                 !it.is_constant() && it.any(&mut |part| matches!(part.kind, Kind::Binary(_)))
             }) {

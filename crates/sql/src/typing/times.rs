@@ -57,7 +57,7 @@ fn constant(expr: &Expr) -> Option<ArrayRef> {
     })
 }
 
-fn constant_interval(expr: &Expr) -> Option<IntervalMonthDayNano> {
+pub(super) fn constant_interval(expr: &Expr) -> Option<IntervalMonthDayNano> {
     constant(expr)?.as_primitive_opt::<IntervalMonthDayNanoType>()?.iter().next()?
 }
 
@@ -247,6 +247,9 @@ impl Types<'_> {
         }
         if sides[1].own.is(is_span) && !sides[0].own.is(is_span) {
             return self.shifted(op, sides);
+        }
+        if self.is_postgresql() && sides.iter().all(|it| it.own.is(is_span)) {
+            sides.iter_mut().for_each(|it| it.cast_to(&INTERVAL));
         }
         unify(&mut sides);
         let to = of_plain(op, &sides.each_ref().map(Value::data_type));

@@ -20,6 +20,16 @@ pub(in crate::library) const FUNCTIONS: Scalars = &[
     ("jsonb_build_array(any?...) jsonb", |call| jsonb(&array(arguments(call)?, ","))),
     ("json_build_object(any?...) json", |call| Ok(object(arguments(call)?)?.into())),
     ("jsonb_build_object(any?...) jsonb", |call| jsonb(&object(arguments(call)?)?)),
+    // The standard's constructors with `ABSENT ON NULL`.
+    ("json_build_array_without_nulls(any?...) json", |call| {
+        let present = arguments(call)?.iter().filter(|it| !it.is_null());
+        Ok(array(&Vec::from_iter(present.cloned()), ", ").into())
+    }),
+    ("json_build_object_without_nulls(any?...) json", |call| {
+        let is_kept = |pair: &&[Value<'_>]| !matches!(pair, [key, Value::Null] if !key.is_null());
+        let present = arguments(call)?.chunks(2).filter(is_kept).flatten();
+        Ok(object(&Vec::from_iter(present.cloned()))?.into())
+    }),
     // A row, as the name and the value of each field.
     ("json_of_row(any?...) json", |call| {
         let fields = arguments(call)?.chunks_exact(2);

@@ -4,7 +4,7 @@ use serde_json::value::RawValue;
 
 use super::access::as_text;
 use crate::call::Call;
-use crate::error::{Result, invalid_parameter};
+use crate::error::{Result, invalid_parameter, invalid_text};
 use crate::library::Scalars;
 use crate::value::Value;
 
@@ -22,7 +22,22 @@ pub(in crate::library) const FUNCTIONS: Scalars = &[
     // A row of `json_to_record`.
     ("json_record(json) json", record),
     ("jsonb_record(jsonb) jsonb", record),
+    // A member of such a row for an array, as the text of that. Its elements may stay JSON.
+    ("json_array_literal(jsonb, boolean) text", |call| match call[0].text() {
+        text if text.starts_with('[') => Ok(nested(text, call[1].is_true())?.to_string().into()),
+        text if text.starts_with('"') || text == "null" => as_text(Some(text)),
+        _ => Err(invalid_text("expected a JSON array")),
+    }),
 ];
+
+fn nested(text: &str, keeps_json: bool) -> Result<Value<'static>> {
+    let Some(inside) = text.strip_prefix('[') else { return as_text(Some(text)) };
+    let each = items(inside).map(|item| match keeps_json && item != "null" {
+        true => Ok(item.into()),
+        false => nested(item, false),
+    });
+    each.collect::<Result<_>>().map(Value::Array)
+}
 
 fn record<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     match call[0].text().trim_ascii_start().starts_with('{') {

@@ -49,7 +49,7 @@ pub(super) const TABLES: [(&str, i32); 62] = [
 
 /// The columns that the library lacks, with the tables that it lacks altogether. A table whose rows
 /// are computed needs only its first column here.
-const ADDED_COLUMNS: [(&str, DataType, &str); 17] = [
+const ADDED_COLUMNS: [(&str, DataType, &str); 18] = [
     ("pg_class", DataType::Utf8, "reloptions"),
     ("pg_collation", DataType::Utf8, "colliculocale"),
     ("pg_cursors", DataType::Utf8, "name"),
@@ -66,6 +66,7 @@ const ADDED_COLUMNS: [(&str, DataType, &str); 17] = [
     ("pg_settings", DataType::Utf8, "boot_val"),
     ("pg_stat_user_indexes", DataType::Int32, "relid"),
     ("pg_tables", DataType::Boolean, "hasindexes"),
+    ("pg_timezone_names", DataType::Utf8, "name"),
     ("pg_transform", DataType::Int32, "oid trftype trflang"),
     ("pg_transform", DataType::Utf8, "trffromsql trftosql"),
     ("pg_user", DataType::Utf8, "usename"),

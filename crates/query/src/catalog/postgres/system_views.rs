@@ -1,9 +1,11 @@
-//! The system views `pg_user` and `pg_stat_user_indexes`.
+//! The system views `pg_user`, `pg_stat_user_indexes` and `pg_timezone_names`.
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, Int64Array, new_null_array};
-use datafusion::arrow::datatypes::{DataType, TimeUnit};
+use datafusion::arrow::array::{ArrayRef, Int64Array, IntervalMonthDayNanoArray, new_null_array};
+use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNano, TimeUnit};
+
+use alluvium_rows::cast::{Zone, nanos_per};
 
 use super::functions::{OWNER, OWNER_NUMBER};
 use super::relations::Relation;
@@ -47,5 +49,19 @@ pub(super) fn index_statistics(relations: &[Relation]) -> Columns {
         ("last_idx_scan", null_times(all.len())),
         ("idx_tup_read", zeros()),
         ("idx_tup_fetch", zeros()),
+    ]
+}
+
+/// Lists each time zone with its present offset.
+pub(super) fn time_zones(now_ms: u64) -> Columns {
+    let now = chrono::DateTime::from_timestamp_millis(now_ms.cast_signed()).unwrap_or_default();
+    let all = Vec::from_iter(Zone::all_at(now.naive_utc()));
+    let nanos = all.iter().map(|it| i64::from(it.offset_seconds) * nanos_per(TimeUnit::Second));
+    let offsets = nanos.map(|it| IntervalMonthDayNano::new(0, 0, it));
+    vec![
+        ("name", texts(all.iter().map(|it| it.name))),
+        ("abbrev", texts(all.iter().map(|it| &it.abbreviation))),
+        ("utc_offset", Arc::new(IntervalMonthDayNanoArray::from_iter_values(offsets))),
+        ("is_dst", flags(all.iter().map(|it| it.is_summer))),
     ]
 }

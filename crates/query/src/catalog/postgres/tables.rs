@@ -68,6 +68,7 @@ fn computed(name: &str, scope: &QueryScope) -> Result<Option<Columns>, Error> {
         "pg_index" => indexes(&relations(scope)?),
         "pg_settings" => settings::rows(&scope.settings),
         "pg_tables" => tables(&relations(scope)?),
+        "pg_timezone_names" => super::system_views::time_zones(scope.sources.clock.wall_ms()),
         "pg_views" => views(&relations(scope)?, scope)?,
         _ => return dependent::rows(name, scope),
     }))

@@ -22,8 +22,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions as physical;
 
 use super::Paced;
-
-const SHORT_BYTES_MAX: usize = 1024;
+use crate::functions::patterns::SHORT_BYTES_MAX;
 
 pub(super) fn is_short_literal(pattern: &Expr) -> bool {
     pattern

@@ -28,6 +28,10 @@ use datafusion_functions_aggregate_common::aggregate::groups_accumulator::nulls:
     filtered_null_mask, set_nulls,
 };
 
+mod average;
+
+pub(crate) use average::checked_averages;
+
 /// Returns the function that takes the place of DataFusion's.
 pub(crate) fn checked_sum() -> AggregateUDF {
     AggregateUDF::from(CheckedSum { any: Sum::new() })
