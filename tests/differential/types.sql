@@ -70,3 +70,30 @@ SET app.tenant = '4'
 SELECT current_setting('app.tenant') AS own, current_setting('app.other', true) AS other
 DROP TABLE loose, quote, copied
 DROP SEQUENCE numbers
+-- Settings in writes, defaults and views.
+SET app.tenant = 'a'
+CREATE TABLE owned (id int PRIMARY KEY, tenant text DEFAULT current_setting('app.tenant'), other text DEFAULT current_setting('app.none'))
+CREATE VIEW mine AS SELECT id FROM owned WHERE tenant = current_setting('app.tenant')
+INSERT INTO owned (id, other) VALUES (1, current_setting('TimeZone')) RETURNING tenant, other IS NULL AS lacks
+INSERT INTO owned (id) VALUES (2)
+SET app.tenant = 'b'
+INSERT INTO owned (id, other) VALUES (3, '')
+SELECT * FROM mine
+DELETE FROM owned WHERE tenant IS DISTINCT FROM current_setting('app.none')
+DELETE FROM owned WHERE tenant IS DISTINCT FROM current_setting('app.tenant') RETURNING id
+-- EXECUTE belongs to the implicit transaction, and takes the values of its constants.
+PREPARE add(int, text, text) AS INSERT INTO owned VALUES ($1, $2, '')
+EXECUTE add(4, 'x', NULL); SELECT 1 / 0
+EXECUTE add(5, 007, NULL)
+EXECUTE add(6, 1e2, NULL)
+DEALLOCATE add
+WITH kept AS (SELECT id, tenant FROM owned) SELECT * INTO copied FROM kept UNION SELECT 9, 'z'
+SELECT * FROM copied
+-- Constants beside arrays of other types.
+CREATE TABLE lists (ids uuid[], docs jsonb[], span interval, set int[])
+INSERT INTO lists VALUES ('{7C1D52AE-03B4-4F6A-9E21-5D8C0B7FA319}', '{"{\"a\":1}"}', '1 day', '{1}')
+SELECT '7C1D52AE-03B4-4F6A-9E21-5D8C0B7FA319' = ANY(ids) AS a, ids @> '{7C1D52AE-03B4-4F6A-9E21-5D8C0B7FA319}' AS b, ids && '{7C1D52AE-03B4-4F6A-9E21-5D8C0B7FA319}' AS c, ids = '{7C1D52AE-03B4-4F6A-9E21-5D8C0B7FA319}' AS d, '{"a":1}' = ANY(docs) AS e, array_position(docs, '{"a":1}'), array_remove(ids, '7C1D52AE-03B4-4F6A-9E21-5D8C0B7FA319') FROM lists
+INSERT INTO copied SELECT lists.set[1], (set[1] = 1)::text FROM lists RETURNING *
+SELECT round(1234567890123456789012345678::numeric(38, 10), 12)::text, (power(12.55::numeric(12, 2), 2) * 1000000000000000000000)::float8 AS large
+DROP VIEW mine
+DROP TABLE owned, copied, lists

@@ -121,6 +121,23 @@ impl Session {
         })
     }
 
+    /// Returns whether a statement writes or locks in a way that a transaction can hold.
+    fn has_effect(&self, statement: &Statement, class: &Class) -> bool {
+        match class {
+            Class::Change => statement.is_transactional(),
+            Class::Query => statement.takes_advisory_lock(),
+            Class::Session(Control::Execute { name, .. }) => {
+                self.prepared.get(name).is_some_and(|it| match &it.class {
+                    Some(own @ (Class::Change | Class::Query)) => {
+                        self.has_effect(&it.statement, own)
+                    }
+                    Some(Class::Session(_)) | None => false,
+                })
+            }
+            Class::Session(_) => false,
+        }
+    }
+
     pub(crate) async fn described(&mut self, typed: &Statement) -> Result<Described, Stop> {
         let described = match &self.block {
             Block::Open(open) => open.transaction.describe_prepared(typed).await,
@@ -208,7 +225,8 @@ impl Session {
             let declared = declared.get(place).cloned().flatten();
             declared.filter(|declared| *declared != Type::UNKNOWN).or_else(|| inferred(place))
         };
-        let parameters = (0..count).map(|place| parameter(place).unwrap_or(Type::TEXT)).collect();
+        let all = 0..count.max(declared.len());
+        let parameters = all.map(|place| parameter(place).unwrap_or(Type::TEXT)).collect();
         Ok(prepared(parameters, described.columns.filter(|_| !matches!(class, Class::Session(_)))))
     }
 
@@ -311,11 +329,9 @@ impl Session {
                 return Ok(self.feed(empty).await?);
             };
             // A lock, too, must last for the statements up to the `Sync`.
-            let statement = &portal.statement;
             if matches!(self.block, Block::None)
                 && !self.is_synced()
-                && (class == Class::Change && statement.is_transactional()
-                    || class == Class::Query && statement.takes_advisory_lock())
+                && self.has_effect(&portal.statement, &class)
             {
                 Box::pin(self.begin(&Modes::default(), true)).await?;
             }

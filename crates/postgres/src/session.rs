@@ -50,6 +50,8 @@ pub(crate) struct Session {
     pub(crate) database: Option<String>,
     /// The value of `search_path` that was last passed to the node.
     pub(crate) search_path: Option<String>,
+    /// The settings that the node's SQL session has.
+    pub(crate) synced_settings: Option<Settings>,
     /// The values of [`REPORTED_CHANGES`] that were last reported to the client.
     reported: [String; REPORTED_CHANGES.len()],
     /// The credentials that the client authenticated with, if authentication is on.
@@ -231,6 +233,7 @@ impl Session {
             node: node.with_sql_session(),
             database: startup.parameters.get("database").cloned(),
             search_path: None,
+            synced_settings: None,
             reported: Default::default(),
             proved: None,
             socket,

@@ -64,6 +64,10 @@ impl Session {
             self.node.set_sql_names(schemas_in(path, &self.caller.actor), self.database.clone());
             self.search_path = Some(path.to_owned());
         }
+        if self.synced_settings.as_ref() != Some(&self.settings) {
+            self.node.set_sql_settings(self.settings.changeable());
+            self.synced_settings = Some(self.settings.clone());
+        }
     }
 
     /// Outside a transaction block, discards the value of a `SET LOCAL` and sends a warning.

@@ -12,7 +12,7 @@ use crate::date_style;
 use crate::failure::{Failure, state};
 
 /// The settings of a session that override the defaults.
-#[derive(Debug, Default, Clone)]
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Settings {
     /// What the client set when it connected, to which `RESET` returns.
     startup: BTreeMap<String, String>,
@@ -282,6 +282,13 @@ impl Settings {
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         let set = [&self.local, &self.changed, &self.startup].into_iter().flat_map(BTreeMap::keys);
         KNOWN.iter().map(|it| it.0).chain(set.map(String::as_str).filter(|it| is_custom(it)))
+    }
+
+    /// Returns the value of each setting that `SET` can change.
+    pub(crate) fn changeable(&self) -> BTreeMap<String, String> {
+        let is_fixed = |name: &str| matches!(known(name), Ok((_, _, Accepts::Nothing)));
+        let names = self.names().filter(|it| !is_fixed(it));
+        names.filter_map(|it| Some((it.to_owned(), self.get(it).ok()?.to_owned()))).collect()
     }
 
     /// Returns the new value of an application's own setting, if the session has room for it.

@@ -3,7 +3,7 @@
 //! Invariant: several writes in one query string form one transaction, so the string is not applied
 //! partially.
 
-use alluvium_engine::{Class, Modes, Statement, statements};
+use alluvium_engine::{Class, Control, Modes, Statement, statements};
 use pgwire::api::portal::Format;
 use pgwire::messages::PgWireBackendMessage;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
@@ -22,7 +22,10 @@ impl Session {
         }
         let last = script.len() - 1;
         for (place, (sql, class)) in script.iter().enumerate() {
-            let is_plain = matches!(class, Class::Query | Class::Change);
+            let is_plain = matches!(
+                class,
+                Class::Query | Class::Change | Class::Session(Control::Execute { .. })
+            );
             if place < last && is_plain && matches!(self.block, Block::None) {
                 self.begin(&Modes::default(), true).await?;
             }

@@ -164,8 +164,12 @@ pub(crate) fn as_described(values: ArrayRef, described: &FieldRef) -> Result<Arr
     }
     let to = target(&to);
     let is_text = leaf(actual).is_string() || leaf(&to).is_string();
+    // The value of a parameter can make a computation exact that was described as a double.
+    let is_approximate = actual.is_decimal() && to == DataType::Float64;
     let is_unchanged = |converted: &ArrayRef| {
-        is_text || cast(converted, actual).is_ok_and(|back| back.to_data() == values.to_data())
+        is_text
+            || is_approximate
+            || cast(converted, actual).is_ok_and(|back| back.to_data() == values.to_data())
     };
     cast(&values, &to).ok().filter(is_unchanged).ok_or_else(|| {
         let type_name = pg_type(&to).map_or_else(|_| to.to_string(), |it| it.name().to_owned());

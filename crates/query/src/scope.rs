@@ -178,6 +178,11 @@ impl QueryScope {
         if self.at < asked { Err(Error::AsOfAhead { asked, at: self.at }) } else { Ok(asked) }
     }
 
+    /// Returns the settings that a statement can read: those of its request, or else of its session.
+    pub(crate) fn readable_settings(&self) -> Option<&Arc<BTreeMap<String, String>>> {
+        self.settings.as_ref().or(self.pending.names.settings.as_ref())
+    }
+
     /// Returns a setting of the session, by its name in lowercase.
     pub(crate) fn setting(&self, name: &str) -> Option<&str> {
         self.settings.as_ref()?.get(name).map(String::as_str)

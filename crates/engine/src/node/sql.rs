@@ -51,9 +51,16 @@ impl Node {
     /// Sets the schemas in which this handle's SQL session looks up unqualified names, and another
     /// name under which it knows the database. `None` is the default.
     pub fn set_sql_names(&self, search_path: Option<Vec<String>>, database: Option<String>) {
-        let mut names = alluvium_query::SessionNames::default();
-        (names.search_path, names.database) = (search_path, database);
-        self.session.iter().for_each(|session| session.set_names(names.clone()));
+        if let Some(session) = &self.session {
+            session.change_names(|it| (it.search_path, it.database) = (search_path, database));
+        }
+    }
+
+    /// Sets what `current_setting` returns in this handle's SQL session, by lowercase name.
+    pub fn set_sql_settings(&self, settings: std::collections::BTreeMap<String, String>) {
+        if let Some(session) = &self.session {
+            session.change_names(|it| it.settings = Some(settings.into()));
+        }
     }
 
     /// Sets the time zone of this handle's SQL session: an IANA name, or an offset such as `+02:00`.

@@ -50,8 +50,8 @@ impl SqlSession {
         Arc::clone(&self.state().names)
     }
 
-    pub(crate) fn set_names(&self, names: SessionNames) {
-        self.state().names = Arc::new(names);
+    pub(crate) fn change_names(&self, change: impl FnOnce(&mut SessionNames)) {
+        change(Arc::make_mut(&mut self.state().names));
     }
 
     pub(crate) fn zone(&self) -> Option<Arc<str>> {

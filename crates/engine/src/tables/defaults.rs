@@ -233,11 +233,13 @@ impl Tables {
     }
 }
 
-/// Returns what defaults are evaluated with: the catalog, the counters, the time and the time zone.
+/// Returns what defaults are evaluated with: the catalog, the counters, the time, the time zone
+/// and the settings.
 pub(crate) fn for_defaults(seen: &Pending) -> Pending {
     let mut pending = Pending::default();
     (pending.catalog, pending.counters) = (Arc::clone(&seen.catalog), seen.counters.clone());
     (pending.now_ms, pending.zone) = (seen.now_ms, seen.zone.clone());
+    Arc::make_mut(&mut pending.names).settings.clone_from(&seen.names.settings);
     pending
 }
 

@@ -118,7 +118,7 @@ impl Coordinator {
             branch: scope.sources.view.branch().map(str::to_owned),
             user: scope.user.clone(),
             privileges: scope.rights.clone(),
-            settings: scope.settings.as_deref().cloned(),
+            settings: scope.readable_settings().map(|it| it.as_ref().clone()),
             search_path: scope.pending.names.search_path.clone(),
             database: scope.pending.names.database.clone(),
             zone: scope.pending.zone.as_deref().map(str::to_owned),

@@ -213,6 +213,7 @@ impl QueryEngine {
 fn request_of(offer: &Offer) -> QueryRequest {
     let mut pending = Pending::default();
     pending.names = Arc::new(SessionNames {
+        settings: None,
         search_path: offer.search_path.clone(),
         database: offer.database.clone(),
     });

@@ -117,7 +117,7 @@ impl Planner {
             .chain(privileges(scope))
             .chain(object_functions(scope))
             .chain(effect_functions(scope))
-            .chain(settings(&scope.settings, &scope.stats.settings));
+            .chain(settings(scope));
         for function in functions {
             state.register_udf(Arc::new(function)).map_err(Error::setup)?;
         }

@@ -74,7 +74,7 @@ pub struct IntermediateTable {
     pub columns: BoundColumns,
 }
 
-/// The settings of a session that decide what a table's name means.
+/// What the names of tables and of settings mean in a session.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SessionNames {
@@ -82,6 +82,8 @@ pub struct SessionNames {
     pub search_path: Option<Vec<String>>,
     /// The database that the client connected to, which is another name of the only one.
     pub database: Option<String>,
+    /// What `current_setting` returns, also in a write or a view, by lowercase name.
+    pub settings: Option<Arc<BTreeMap<String, String>>>,
 }
 
 /// A part of a table's rows.

@@ -90,7 +90,7 @@ pub(super) enum Grammar {
 impl Grammar {
     pub(super) fn of(tokens: &[TokenWithSpan]) -> Self {
         let words = Cursor::new(tokens);
-        if words.is(0, "SELECT") {
+        if words.is(0, "SELECT") || (words.is(0, "WITH") && write_verb(tokens).is_none()) {
             let is_clause = |at| {
                 words.is(at, "INTO")
                     && !words.is(at - 1, "AS")

@@ -57,7 +57,11 @@ pub(super) fn statement(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> 
 /// Returns the `CREATE TABLE AS` that a `SELECT INTO` stands for.
 fn selected_into(statement: &mut ast::Statement) -> Option<ast::CreateTable> {
     let ast::Statement::Query(query) = statement else { return None };
-    let ast::SetExpr::Select(select) = query.body.as_mut() else { return None };
+    let mut first = query.body.as_mut();
+    while let ast::SetExpr::SetOperation { left, .. } = first {
+        first = left;
+    }
+    let ast::SetExpr::Select(select) = first else { return None };
     let ast::SelectInto { mut name, temporary, .. } = select.into.take()?;
     for part in &mut name.0 {
         if let ast::ObjectNamePart::Identifier(part) = part {

@@ -31,6 +31,14 @@ pub(super) fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>, Error> {
         column: error.location.column,
     })?;
     let tokens = if text.contains(L1_DISTANCE) { join_l1_operators(tokens) } else { tokens };
+    let is_open =
+        |digits: &str| digits.split('_').skip(1).any(|it| !it.starts_with(char::is_numeric));
+    if let Some(TokenWithSpan { token, span }) =
+        tokens.iter().find(|it| matches!(&it.token, Token::Number(digits, _) if is_open(digits)))
+    {
+        let message = format!("an underscore must be between two digits, found: {token}");
+        return Err(Error::Syntax { message, line: span.start.line, column: span.start.column });
+    }
     let tokens = with_plain_numbers(tokens);
     Ok(if tokens.iter().any(|it| signed(it).is_some()) { split_signs(tokens) } else { tokens })
 }
@@ -43,9 +51,18 @@ fn with_plain_numbers(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             return false;
         };
         let (radix, rest) = match word.value.split_at_checked(1) {
+            // The tokenizer ends an exponent at an underscore.
+            Some(("_", rest))
+                if rest.replace('_', "").parse::<u16>().is_ok() && word.quote_style.is_none() =>
+            {
+                digits.push_str(rest);
+                first.span.end = next.span.end;
+                return true;
+            }
             _ if digits != "0" || word.quote_style.is_some() => return false,
             Some(("b" | "B", rest)) => (2, rest),
             Some(("o" | "O", rest)) => (8, rest),
+            Some(("X", rest)) => (16, rest),
             _ => return false,
         };
         let Ok(number) = u128::from_str_radix(&rest.replace('_', ""), radix) else { return false };

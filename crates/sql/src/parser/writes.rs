@@ -42,6 +42,7 @@ fn overriding(mut words: Cursor<'_>) -> Option<Edit> {
 fn assigned_elements(words: &Cursor<'_>) -> Vec<Edit> {
     let token = |at: usize| words.tokens.get(at).map(|it| &it.token);
     let (mut edits, mut depth, mut list_depth, mut subscript) = (Vec::new(), 0, None, None);
+    let mut is_update = words.is(0, "UPDATE");
     for at in 2..words.tokens.len() {
         let own = &words.tokens[at].token;
         if *own == Token::LBracket
@@ -61,7 +62,10 @@ fn assigned_elements(words: &Cursor<'_>) -> Vec<Edit> {
         let ends = words.which(at, &["FROM", "RETURNING", "WHERE"]).is_some()
             && !words.is(at - 1, "DISTINCT");
         list_depth = list_depth.filter(|it| *it < depth || (*it == depth && !ends));
-        list_depth = list_depth.or(words.is(at, "SET").then_some(depth));
+        is_update |= words.is(at - 1, "UPDATE") && !words.is(at - 2, "FOR");
+        if is_update && words.is(at, "SET") && token(at - 1) != Some(&Token::Period) {
+            (is_update, list_depth) = (false, list_depth.or(Some(depth)));
+        }
     }
     edits
 }

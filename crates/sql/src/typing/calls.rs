@@ -171,6 +171,11 @@ impl Types<'_> {
             call.arguments = vec![None; args.len()];
         }
         comparisons::check_call(&callee.name, &args)?;
+        let finds = ["array_has", "array_position", "array_remove", "array_replace"];
+        if finds.iter().any(|it| callee.name.starts_with(it)) {
+            let (has_elements, count) = (!callee.name.starts_with("array_has_"), args.len().min(2));
+            self.read_beside_array(&mut args[..count], has_elements);
+        }
         (call.name, call.evaluator) = (callee.name.clone(), Evaluator::Catalog);
         if let Some(result) = self.special(&call, &mut args)? {
             return Ok(result);

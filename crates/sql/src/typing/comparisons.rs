@@ -19,6 +19,7 @@ impl Types<'_> {
     /// Gives values a type in which their comparison is exact. `is_sorted` says that it is by order.
     pub(super) fn compare(&self, values: &mut [Value], is_sorted: bool) -> Result<()> {
         self.read_formatted(values);
+        self.read_beside_array(values, false);
         self.key_documents(values, is_sorted);
         refuse_mixed(&types_of(values), COMPARING)?;
         vectors::unify(values);

@@ -56,6 +56,24 @@ impl Types<'_> {
         }
     }
 
+    /// Gives the constants beside an array of `uuid` or `jsonb` that format. A string is an element
+    /// if `has_elements`, and otherwise an array.
+    pub(super) fn read_beside_array(&self, values: &mut [Value], has_elements: bool) {
+        let mut arrays = values.iter().filter(|it| it.own.depth() == 1 && self.is_postgresql());
+        let format = arrays.find_map(|it| it.own.innermost().format());
+        let Some(to) = format.filter(|it| *it != TextFormat::Json) else { return };
+        for value in values.iter_mut().filter(|it| it.own.innermost().format().is_none()) {
+            let is_string = value.string().is_some();
+            if is_string && !has_elements {
+                value.cast_to(&DataType::new_list(DataType::Utf8, true));
+            }
+            let is_list = value.own.depth() == 1 && value.own.element().is_text();
+            if is_string || (is_list && value.expr.is_constant()) {
+                cast_to_format(value, to);
+            }
+        }
+    }
+
     /// Replaces values that are compared with each other by their keys, if all are documents. The
     /// fields of one row are sorted each by itself.
     pub(super) fn key_documents(&self, values: &mut [Value], is_sorted: bool) {

@@ -114,6 +114,9 @@ fn period(row: Value) -> Option<[Value; 2]> {
 
 impl Types<'_> {
     pub(super) fn binary(&self, op: &Op, mut sides: [Value; 2]) -> Result<Value> {
+        if matches!(op, Op::AtArrow | Op::ArrowAt | Op::PGOverlap) {
+            self.read_beside_array(&mut sides, false);
+        }
         if let Some((name, is_swapped)) = function_of(op, sides.each_ref().map(|it| &it.own)) {
             sides.rotate_left(is_swapped.into());
             return self.library_operator(name, sides);

@@ -41,9 +41,10 @@ fn exact_power([base, exponent]: &mut [Value; 2]) -> Option<Value> {
     let count = u8::try_from(exponent.integer()?).ok().filter(|it| 1 < *it)?;
     let (own, times) = (Digits::of_value(base), i32::from(count));
     let digits = Digits { whole: own.whole * times, scale: POWER_SCALE.max(own.scale * times) };
-    (base.class() == Class::Decimal && 0 <= own.scale && digits.precision() <= WIDE).then(|| {
-        let to = digits.decimal(WIDE);
-        Value::internal(Internal::Power(count, to.clone()), [base.take()], to)
+    (base.class() == Class::Decimal && 0 <= own.scale && digits.precision() <= NARROW).then(|| {
+        let to = digits.decimal(NARROW);
+        let power = Value::internal(Internal::Power(count, to.clone()), [base.take()], to.clone());
+        Value { own: SqlType::Numeric(to), ..power }
     })
 }
 
@@ -161,6 +162,8 @@ impl Types<'_> {
             let result = rounded(value, rounding, args.pop());
             return Value { own: result.own.unsized_if(true), ..result };
         };
+        let limit =
+            if digits.scale < places && limit < digits.whole + places { WIDE } else { limit };
         let digits = Digits { whole: digits.whole + 1, scale: places.max(0) };
         let result = match rounding == Rounding::Nearest && 0 <= places {
             true => value,

@@ -332,9 +332,12 @@ impl Transaction {
 
     /// Refuses a default that does not give a value of its column.
     pub(super) async fn try_defaults(&self, target: &Target) -> Result<(), Error> {
-        // No value of a sequence may be used up.
+        // No value of a sequence may be used up, and only the writer may have a setting.
         let mut defaults = catalog::defaults(&self.catalog(), target.record.dataset)?;
-        defaults.retain(|_, default| SequenceId::all_in(default).next().is_some());
+        defaults.retain(|_, default| {
+            SequenceId::all_in(default).next().is_some()
+                || default.to_lowercase().contains("current_setting(")
+        });
         let counted = Vec::from_iter(defaults.into_keys());
         let nulls = counted.iter().map(|_| Arc::new(NullArray::new(1)) as ArrayRef).collect();
         let fields =

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, AsArray as _, StringArray};
+use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, StringArray};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{
@@ -16,6 +16,7 @@ use datafusion::logical_expr::{
 
 use super::tables::{Columns, texts};
 use crate::error::{Error, unsupported};
+use crate::scope::QueryScope;
 use crate::stats::{Setting, SettingCalls};
 
 /// Settings that programs ask for by name where there is no session.
@@ -35,21 +36,22 @@ const FIXED: [(&str, &str); 10] = [
 type Values = Option<Arc<BTreeMap<String, String>>>;
 
 /// Returns the functions over the settings of a session, if there is one.
-pub(crate) fn settings(values: &Values, calls: &SettingCalls) -> [ScalarUDF; 2] {
+pub(crate) fn settings(scope: &QueryScope) -> [ScalarUDF; 2] {
     let (name, setting) = (DataType::Utf8, DataType::Utf8);
     let asked = vec![
         TypeSignature::Exact(vec![name.clone()]),
-        // Whether a setting may be missing, which is NULL in either case.
+        // Whether a setting may be missing.
         TypeSignature::Exact(vec![name.clone(), DataType::Boolean]),
     ];
     let changed = vec![name, setting, DataType::Boolean];
     [
         ScalarUDF::from(CurrentSetting {
-            values: values.clone(),
+            values: scope.readable_settings().cloned(),
+            is_strict: scope.mode.is_postgresql(),
             signature: Signature::one_of(asked, Volatility::Stable),
         }),
         ScalarUDF::from(SetConfig {
-            calls: values.is_some().then(|| calls.clone()),
+            calls: scope.settings.is_some().then(|| scope.stats.settings.clone()),
             signature: Signature::exact(changed, Volatility::Volatile),
         }),
     ]
@@ -69,6 +71,8 @@ pub(super) fn rows(values: &Values) -> Columns {
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct CurrentSetting {
     values: Values,
+    /// Whether a missing setting of an application is an error. Any other is NULL.
+    is_strict: bool,
     signature: Signature,
 }
 
@@ -96,7 +100,18 @@ impl ScalarUDFImpl for CurrentSetting {
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
         let names = arguments.args[0].to_array(arguments.number_rows)?;
-        let values = names.as_string::<i32>().iter().map(|name| self.value(name?));
+        let names = names.as_string::<i32>();
+        let may_lack = arguments.args.get(1).map(|it| it.to_array(names.len())).transpose()?;
+        for (row, name) in names.iter().enumerate().filter(|_| self.is_strict) {
+            let is_required = may_lack.as_ref().is_none_or(|it| !it.as_boolean().value(row));
+            if let Some(name) = name.filter(|it| it.contains('.') && self.value(it).is_none())
+                && is_required
+            {
+                let message = format!("unrecognized configuration parameter {name:?}");
+                return Err(Error::refused("42704", message).into());
+            }
+        }
+        let values = names.iter().map(|name| self.value(name?));
         let values: ArrayRef = Arc::new(values.collect::<StringArray>());
         Ok(ColumnarValue::Array(values))
     }

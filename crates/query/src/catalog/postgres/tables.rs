@@ -66,7 +66,7 @@ fn computed(name: &str, scope: &QueryScope) -> Result<Option<Columns>, Error> {
         "pg_constraint" => constraints::rows(&relations(scope)?)?,
         "pg_sequence" | "pg_sequences" => sequences::rows(name, &relations(scope)?),
         "pg_index" => indexes(&relations(scope)?),
-        "pg_settings" => settings::rows(&scope.settings),
+        "pg_settings" => settings::rows(&scope.readable_settings().cloned()),
         "pg_tables" => tables(&relations(scope)?),
         "pg_timezone_names" => super::system_views::time_zones(scope.sources.clock.wall_ms()),
         "pg_views" => views(&relations(scope)?, scope)?,

@@ -97,8 +97,14 @@ impl Binder<'_> {
         if let Others::After { old, has_new, .. } = others {
             let old = old.clone().or_else(|| (!has_new).then(|| row.clone()));
             for (name, columns) in [("old", old), ("new", has_new.then(|| row.clone()))] {
+                // `old.a` is a field if a column of structs has that name.
+                let visible = self.level().scope.columns.clone();
+                let is_column = visible
+                    .iter()
+                    .map(|id| &self.columns[*id])
+                    .any(|it| it.name.eq_ignore_ascii_case(name) && it.sql_type.is_nested());
                 let tables = &mut self.level().scope.tables;
-                if let Some(columns) = columns
+                if let Some(columns) = columns.filter(|_| !is_column)
                     && tables.iter().all(|it| it.name.last().is_none_or(|own| own != name))
                 {
                     tables.extend(Scope::of_table(vec![name.to_owned()], columns).tables);

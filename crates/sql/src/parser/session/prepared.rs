@@ -39,17 +39,28 @@ fn text_of(argument: &Expr) -> Result<Option<String>, Error> {
             if let Expr::Value(literal) = &**expr
                 && let Value::Number(digits, _) = &literal.value =>
         {
-            return Ok(Some(format!("-{digits}")));
+            return Ok(Some(format!("-{}", plain(digits))));
         }
         _ => return unsupported("a computed argument of EXECUTE"),
     };
     match literal {
         Value::Null => Ok(None),
         Value::Boolean(truth) => Ok(Some(truth.to_string())),
-        Value::Number(digits, _) => Ok(Some(digits.clone())),
+        Value::Number(digits, _) => Ok(Some(plain(digits))),
+        Value::HexStringLiteral(digits) => Ok(Some(format!("\\x{digits}"))),
         other => other
             .clone()
             .into_string()
             .map_or_else(|| unsupported("this argument of EXECUTE"), |it| Ok(Some(it))),
     }
+}
+
+/// Returns a number in base 10, without leading zeros or an exponent.
+fn plain(digits: &str) -> String {
+    let hexadecimal = digits.strip_prefix("0x").and_then(|it| u128::from_str_radix(it, 16).ok());
+    let integer = hexadecimal.or_else(|| digits.parse().ok()).map(|it| it.to_string());
+    let scaled = digits.parse::<f64>().ok().filter(|_| digits.contains(['e', 'E']));
+    // A double has 15 exact digits.
+    let scaled = scaled.filter(|it| it.is_normal() && digits.len() <= 17).map(|it| it.to_string());
+    integer.or(scaled).unwrap_or_else(|| digits.to_owned())
 }
