@@ -13,8 +13,6 @@ const CHECKED: [&str; 13] = [
     "acos", "acosh", "asin", "cos", "degrees", "exp", "ln", "log", "log10", "round", "sin", "sqrt",
     "tan",
 ];
-/// The least places of a power of a decimal.
-const POWER_SCALE: i32 = 16;
 
 /// Returns the places that are asked for, if they are a constant.
 fn literal_places(places: &[Value]) -> Option<i32> {
@@ -40,7 +38,7 @@ fn rounded(mut value: Value, rounding: Rounding, places: Option<Value>) -> Value
 fn exact_power([base, exponent]: &mut [Value; 2]) -> Option<Value> {
     let count = u8::try_from(exponent.integer()?).ok().filter(|it| 1 < *it)?;
     let (own, times) = (Digits::of_value(base), i32::from(count));
-    let digits = Digits { whole: own.whole * times, scale: POWER_SCALE.max(own.scale * times) };
+    let digits = Digits { whole: own.whole * times, scale: own.scale * times };
     (base.class() == Class::Decimal && 0 <= own.scale && digits.precision() <= NARROW).then(|| {
         let to = digits.decimal(NARROW);
         let power = Value::internal(Internal::Power(count, to.clone()), [base.take()], to.clone());

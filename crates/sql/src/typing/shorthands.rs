@@ -99,9 +99,6 @@ impl Types<'_> {
         if list.iter().any(|it| it.own.is_nested()) {
             return self.call_of("array_has", vec![self.array(list)?, value]);
         }
-        if let span @ DataType::Duration(_) = value.data_type() {
-            list.iter_mut().filter(|it| it.string().is_some()).for_each(|it| it.cast_to(&span));
-        }
         list.insert(0, value);
         self.node(Kind::InList { is_negated: false }, list)
     }

@@ -192,6 +192,8 @@ impl Types<'_> {
     pub(super) fn compare_times(&self, values: &mut [Value]) {
         if values.iter().any(|it| it.own.is(is_span)) {
             values.iter_mut().for_each(time_to_span);
+            let is_string = |it: &Value| it.data_type().is_string() && it.expr.is_constant();
+            values.iter_mut().filter(|it| is_string(it)).for_each(|it| it.cast_to(&INTERVAL));
         }
         if !are_mixed(values) {
             return unify_units(values);
