@@ -171,7 +171,7 @@ impl Types<'_> {
                 self.compare(&mut operands, false)?;
                 SqlType::BOOLEAN
             }
-            Kind::Like { .. } if operands.iter().any(|it| it.own.is(DataType::is_nested)) => {
+            Kind::Like { .. } if operands.iter().any(|it| it.own.is_nested()) => {
                 let (text, pattern) = (operands[0].type_name(), operands[1].type_name());
                 return operators::missing(&[&text, "LIKE", &pattern]);
             }

@@ -93,7 +93,7 @@ impl Grammar {
         if words.is(0, "SELECT") || (words.is(0, "WITH") && write_verb(tokens).is_none()) {
             let is_clause = |at| {
                 words.is(at, "INTO")
-                    && !words.is(at - 1, "AS")
+                    && words.which(at - 1, &["AS", "INSERT", "MERGE"]).is_none()
                     && tokens[at - 1].token != Token::Period
             };
             return if (1..tokens.len()).any(is_clause) {

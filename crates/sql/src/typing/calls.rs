@@ -252,7 +252,10 @@ impl Types<'_> {
                     && matches!(value.class(), Class::Decimal | Class::Float)
                     && array.own.element().is(DataType::is_integer) =>
             {
-                self.unify_element(array, value);
+                match value.data_type() {
+                    real @ DataType::Float32 => array.cast_to(&DataType::new_list(real, true)),
+                    _ => self.unify_element(array, value),
+                }
                 return Ok(None);
             }
             (name, _) if let Some(cast) = of_cast(name) => cast,
