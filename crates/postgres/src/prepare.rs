@@ -21,8 +21,9 @@ impl Session {
         text: &str,
     ) -> Result<Outcome, Stop> {
         let script = statements(text).map_err(|error| Failure::of_text(&error.into(), text))?;
-        let [(statement, Class::Query | Class::Change)] = script.as_slice() else {
-            return Err(Failure::new(state::SYNTAX, "PREPARE takes a query or a write").into());
+        let statement = match script.as_slice() {
+            [(only, Class::Query | Class::Change)] if !only.is_definition() => only,
+            _ => return Err(Failure::new(state::SYNTAX, "PREPARE takes a query or a write").into()),
         };
         let count = statement.open_parameters().map_err(|it| Failure::of_text(&it.into(), text))?;
         let cast = |nth: usize| {
