@@ -108,6 +108,10 @@ impl Planner {
         expr: Expr,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Constraint, Error> {
+        // A check is evaluated without a session. The setting would be NULL, and every row pass.
+        if expr.any_expr(reads_setting) {
+            return Err(invalid("a check constraint cannot call current_setting".to_owned()));
+        }
         let (mut columns, mut expr) = (Vec::new(), expr);
         stored((table, scope), expr.clone(), &mut columns)?;
         self.rewrite_dates((Some(table), scope), (&mut expr, &DataType::Boolean))?;
@@ -134,4 +138,10 @@ impl Planner {
             None => Ok(constraint),
         }
     }
+}
+
+fn reads_setting(expr: &Expr) -> bool {
+    let Expr::Function(call) = expr else { return false };
+    let name = call.name.0.last().and_then(|it| it.as_ident());
+    name.is_some_and(|it| it.value.eq_ignore_ascii_case("current_setting"))
 }
