@@ -119,7 +119,13 @@ pub async fn target_schema(node: &Node, table: &str) -> Result<Schema, Error> {
 pub fn finds_entry(node: &Node, index: LogIndex) -> (bool, bool) {
     let (cx, board) = (&node.replica().cx, Arc::default());
     let lance = Arc::clone(&node.integrity().lance.directory);
-    let facts = NodeFacts { raft: cx.raft.clone(), store: Arc::clone(&cx.store), board, lance };
+    let facts = NodeFacts {
+        raft: cx.raft.clone(),
+        store: Arc::clone(&cx.store),
+        board,
+        lance,
+        is_single_node: cx.is_single_node(),
+    };
     let entries = NodeLog::new(cx.raft.clone()).entries(index.0..=index.0);
     (facts.term(index).expect("no error").is_some(), !entries.expect("no error").is_empty())
 }

@@ -173,6 +173,12 @@ impl Session {
         insert: &Statement,
         format: Option<&CopyFormat>,
     ) -> Result<u64, Stop> {
+        let count = Box::pin(self.load(insert, format)).await;
+        self.send_notices(count.is_ok()).await?;
+        count
+    }
+
+    async fn load(&mut self, insert: &Statement, format: Option<&CopyFormat>) -> Result<u64, Stop> {
         self.check_writes()?;
         let intake = match &self.block {
             Block::Open(open) => open.transaction.intake(insert).await?,

@@ -62,7 +62,8 @@ pub(crate) fn fields(schema: &SchemaRef, format: &Format) -> Result<Vec<FieldInf
     }
     let info = |(index, field): (usize, &FieldRef)| {
         let data_type = column_type(field)?;
-        Ok(FieldInfo::new(field.name().clone(), None, None, data_type, format.format_for(index))
+        let (table, number) = Described::source(field).unzip();
+        Ok(FieldInfo::new(field.name().clone(), table, number, data_type, format.format_for(index))
             .with_type_modifier(Described::type_modifier(field).unwrap_or(-1)))
     };
     schema.fields().iter().enumerate().map(info).collect()

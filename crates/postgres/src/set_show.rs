@@ -45,7 +45,7 @@ impl Session {
 
     pub(crate) fn mode(&self) -> Result<SqlMode, Failure> {
         let style = self.settings.text_style();
-        Ok(SqlMode { dialect: self.node.dialect()?, zone: self.zone(), style })
+        Ok(SqlMode::new(self.node.dialect()?, self.zone(), style))
     }
 
     /// Returns the time zone, unless it is UTC.

@@ -144,7 +144,7 @@ impl Session {
     }
 
     /// Sends the notices of a write, or discards them if it has failed.
-    async fn send_notices(&mut self, has_succeeded: bool) -> Result<(), Stop> {
+    pub(crate) async fn send_notices(&mut self, has_succeeded: bool) -> Result<(), Stop> {
         let is_quiet = matches!(
             self.settings.get("client_min_messages"),
             Ok("warning" | "error" | "WARNING" | "ERROR")

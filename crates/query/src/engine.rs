@@ -118,6 +118,7 @@ pub struct QueryEngine {
     footers: Arc<Footers>,
     delta_rows: Arc<DeltaRows>,
     key_caches: Arc<KeyCaches>,
+    table_oids: Arc<crate::catalog::postgres::oids::TableOids>,
     file_statistics: Arc<FileStatistics>,
     sketches: Arc<Sketches>,
     pins: Arc<Pins>,
@@ -208,6 +209,7 @@ impl QueryEngine {
         Ok(Self {
             view: Arc::clone(&planner.sources.view),
             names_at: None,
+            table_oids: Arc::default(),
             key_caches: Arc::new(KeyCaches::new(SpillDirectory::new(config.spill_dir.clone()))),
             spill: SpillDirectory::new(config.spill_dir.clone()),
             config,
@@ -458,6 +460,7 @@ impl QueryEngine {
             resolver: Arc::clone(&self.resolver),
             footers: Arc::clone(&self.footers),
             delta_rows: Arc::clone(&self.delta_rows),
+            table_oids: Arc::clone(&self.table_oids),
             key_caches: Arc::clone(&self.key_caches),
             file_statistics: Arc::clone(&self.file_statistics),
             sketches: Arc::clone(&self.sketches),

@@ -6,7 +6,7 @@ pub use crate::cache::pinned_files::{LOADS_MAX, Pins, Reservation};
 pub use crate::cache::results::{
     RESULT_BYTES_MAX, RESULT_BYTES_MIN, RESULTS_MAX, ResultCache, ResultLookup,
 };
-pub use crate::catalog::postgres::relations::oid_of;
+pub use crate::catalog::postgres::oids::oid_of;
 pub use crate::catalog::postgres::types::{PgType, numbered, pg_type};
 pub use crate::engine::probes::{spill_limit_bytes, take_planning_slot};
 pub use crate::exec::planning_thread::Pool;

@@ -10,7 +10,7 @@ use alluvium_rows::cast::{
 };
 pub(crate) use alluvium_sql::zone_named_by;
 use alluvium_sql::{has_other_text, local_zone};
-use alluvium_types::Dialect;
+use alluvium_types::{Dialect, Revision, Rules};
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use datafusion::execution::SessionState;
@@ -20,6 +20,8 @@ use datafusion::execution::SessionState;
 pub struct SqlMode {
     /// The dialect.
     pub dialect: Dialect,
+    /// Its revision, which is an earlier one only for stored SQL.
+    pub revision: Revision,
     /// An IANA name or an offset such as `+02:00`; `None` is UTC.
     pub zone: Option<Arc<str>>,
     /// How values are read from text and written as text.
@@ -103,7 +105,24 @@ impl Distribution {
     }
 }
 
+impl From<Rules> for SqlMode {
+    /// Returns the mode of stored SQL, which has none of the session's settings.
+    fn from(Rules { dialect, revision }: Rules) -> Self {
+        Self { dialect, revision, ..Self::default() }
+    }
+}
+
 impl SqlMode {
+    /// Returns the mode of a statement that a client sends.
+    #[must_use]
+    pub fn new(dialect: Dialect, zone: Option<Arc<str>>, style: TextStyle) -> Self {
+        Self { dialect, revision: Revision::default(), zone, style }
+    }
+
+    pub(crate) fn rules(&self) -> Rules {
+        Rules { dialect: self.dialect, revision: self.revision }
+    }
+
     pub(crate) fn of(state: &SessionState) -> Self {
         state.config().get_extension::<Self>().as_deref().cloned().unwrap_or_default()
     }

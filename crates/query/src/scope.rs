@@ -74,6 +74,7 @@ pub(crate) struct QueryScope {
     /// What key lookups have read before.
     pub(crate) key_caches: Arc<KeyCaches>,
     pub(crate) file_statistics: Arc<FileStatistics>,
+    pub(crate) table_oids: Arc<crate::catalog::postgres::oids::TableOids>,
     pub(crate) sketches: Arc<Sketches>,
     /// Files of pinned datasets.
     pub(crate) pins: Arc<Pins>,
@@ -104,6 +105,27 @@ pub(crate) struct WithinView {
 }
 
 impl QueryScope {
+    /// Returns the newest entry format that a definition may need.
+    pub(crate) fn usable_format(&self) -> Result<u16, Error> {
+        match self.sources.system.is_single_node() {
+            true => Ok(alluvium_types::codec::FORMAT_VERSION),
+            false => Ok(catalog::format(self.sources.view.as_ref())?),
+        }
+    }
+
+    /// Returns whether result columns are marked with the tables that they come from. Only the
+    /// PostgreSQL protocol has a place for that.
+    pub(crate) fn describes_sources(&self) -> bool {
+        self.mode.is_postgresql() && self.pending.names.settings.is_some()
+    }
+
+    /// Returns the mode of SQL that the statement stores. During an upgrade, it has the rules that
+    /// every member knows.
+    pub(crate) fn stored_mode(&self) -> Result<SqlMode, Error> {
+        let rules = alluvium_types::Rules::newest(self.mode.dialect, self.usable_format()?);
+        Ok(SqlMode { revision: rules.revision, ..self.mode.clone() })
+    }
+
     /// Returns a step of the DDL that is being analyzed. It is shown with the text of that.
     pub(crate) fn statement(&self, tree: impl Into<parser::Statement>) -> Statement {
         Sql::of_tree(Arc::clone(&self.text), tree).into()

@@ -53,6 +53,11 @@ pub trait SystemSource: Send + Sync {
     /// A fault of the log.
     fn term(&self, index: LogIndex) -> Result<Option<Term>, SharedError>;
 
+    /// Returns whether the node has no peers, and so raises the cluster format when it needs to.
+    fn is_single_node(&self) -> bool {
+        false
+    }
+
     /// Returns the periodic jobs of the node.
     fn jobs(&self) -> Vec<JobReport> {
         Vec::new()

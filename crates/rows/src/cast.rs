@@ -70,7 +70,7 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
         }
         (from, Float32 | Float64) if from.is_decimal() => numbers::decimal_to_float(values, to),
         (Utf8, Float32 | Float64) => numbers::text_to_float(&trimmed(values.as_string()), to),
-        (Utf8, _) if to.is_integer() => strict(&trimmed(values.as_string()), to),
+        (Utf8, _) if to.is_integer() => numbers::text_to_integer(values.as_string(), to),
         (Utf8, _) if to.is_decimal() => numbers::text_to_decimal(values.as_string(), to),
         (Utf8, Date32) => times::text_to_date(values.as_string()),
         (Utf8, Timestamp(unit, zone)) => times::text_to_timestamp(values.as_string(), *unit, zone),

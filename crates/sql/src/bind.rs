@@ -35,7 +35,7 @@ mod windows;
 mod with;
 pub(crate) mod writes;
 
-use alluvium_types::Dialect;
+use alluvium_types::{Dialect, Revision};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -76,6 +76,8 @@ pub enum Reading {
 pub struct Options {
     pub reading: Reading,
     pub dialect: Dialect,
+    /// An earlier one for SQL that was stored with it.
+    pub revision: Revision,
     /// The session's time zone, unless that is UTC.
     pub zone: Option<Arc<str>>,
     /// Whether the session has floats written with fewer digits.
@@ -218,17 +220,18 @@ impl<'a> Binder<'a> {
     fn column_for(&mut self, name: &str, value: &Expr) -> ColumnId {
         let sql_type = self.types().of_value(value);
         let id = self.columns.add(name, sql_type, self.levels.len());
-        self.columns[id].has_size = self.has_size(value);
+        self.describe_as(id, value);
         self.columns[id].catalog_type = self.catalog_type(value);
         id
     }
 
-    fn has_size(&self, value: &Expr) -> bool {
-        match &value.kind {
-            Kind::Column(id) => self.columns[*id].has_size,
-            Kind::Cast { to, .. } => to.name().ends_with(')'),
-            _ => false,
-        }
+    /// Gives a column the size and the source of its value.
+    fn describe_as(&mut self, id: ColumnId, value: &Expr) {
+        (self.columns[id].has_size, self.columns[id].source) = match &value.kind {
+            Kind::Column(own) => (self.columns[*own].has_size, self.columns[*own].source),
+            Kind::Cast { to, .. } => (to.name().ends_with(')'), None),
+            _ => (false, None),
+        };
     }
 
     fn table_columns(

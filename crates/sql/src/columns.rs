@@ -28,11 +28,28 @@ pub struct Column {
     pub sql_type: SqlType,
     /// Whether a table or a cast declares the size of its type. A computed value has none.
     pub has_size: bool,
+    /// Set if it is a plain column of a table.
+    pub source: Option<ColumnSource>,
     pub catalog_type: Option<CatalogType>,
     /// The nesting level of the query that it belongs to.
     pub level: usize,
     /// The aggregate or window function whose result it is, as it was written.
     pub call: Option<Expr>,
+}
+
+/// A column of a table.
+#[derive(Debug, Clone, Copy)]
+pub struct ColumnSource {
+    /// The [`Table::id`](crate::Table::id).
+    pub table: usize,
+    pub position: usize,
+}
+
+impl Column {
+    /// Makes it a column whose values come from several.
+    pub(crate) fn merge(&mut self) {
+        (self.has_size, self.source) = (false, None);
+    }
 }
 
 #[derive(Debug)]
@@ -63,6 +80,7 @@ impl Columns {
             adopts_second_name: false,
             sql_type,
             has_size: false,
+            source: None,
             catalog_type: None,
             level,
             call: None,

@@ -42,7 +42,7 @@ pub use catalog::{
     Argument, Callee, Catalog, Definition, FunctionKind, Intermediate, Signature, Table,
     WriteCatalog,
 };
-pub use columns::{Column, ColumnId, ColumnSet, Columns};
+pub use columns::{Column, ColumnId, ColumnSet, ColumnSource, Columns};
 pub use decimal::Decimal;
 pub use error::Error;
 pub use expr::{
@@ -51,7 +51,9 @@ pub use expr::{
 pub use internal::{Internal, Rounding};
 pub use rel::{Aggregate, Computed, JoinKind, Op, Rel, Sharing};
 pub use sql_type::{SqlType, any_vector, is_vector};
-pub use types::{NUMERIC_SCALE, UNSIZED_NUMERIC, declared_type, field_of, format_named};
+pub use types::{
+    NUMERIC_SCALE, UNSIZED_NUMERIC, declared_type, field_of, format_named, postpone_rounding,
+};
 pub use typing::{
     has_other_text, local_zone, operator_function, positional, with_floats_as_text, zone_named_by,
 };

@@ -20,7 +20,7 @@ pub const VARIADIC: &str = "variadic";
 pub const NOTHING: &str = "_alluvium_nothing";
 /// `OVERRIDING SYSTEM VALUE` is a last column of this name in the list before it.
 pub const OVERRIDING: &str = "_alluvium_overriding";
-/// `SET a[i] = x` is `SET a = _alluvium_element(i) OR x`.
+/// `SET a[i][j] = x` is `SET a = _alluvium_element(i, j) OR x`.
 pub const ELEMENT: &str = "_alluvium_element";
 /// Begins the names of a query's last columns, if those are the keys of the rows that it locks.
 pub const LOCKED_KEY: &str = "_alluvium_lock_";

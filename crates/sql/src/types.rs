@@ -6,7 +6,7 @@ use std::sync::Arc;
 use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, TimeUnit};
 use sqlparser::ast::{
-    ArrayElemTypeDef, CharacterLength, DataType as Name, ExactNumberInfo, TimezoneInfo,
+    self, ArrayElemTypeDef, CharacterLength, DataType as Name, ExactNumberInfo, TimezoneInfo,
 };
 
 use crate::error::{Result, invalid, unsupported};
@@ -81,7 +81,9 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
             return Ok(Some(format!("time({digits}) without time zone")));
         }
         Name::Array(ArrayElemTypeDef::SquareBracket(element, None)) => {
-            return Ok(format_named(element).map(|it| format!("{}[]", it.name())));
+            let numeric = declared_type(element).ok().flatten().filter(|it| it == UNSIZED_NUMERIC);
+            let numeric = numeric.filter(|_| !matches!(**element, Name::Array(_)));
+            return Ok(numeric.or(format_named(element).map(|it| format!("{}[]", it.name()))));
         }
         _ => return Ok(None),
     };
@@ -91,6 +93,40 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
             Ok(Some(format!("{kind}({length})")))
         }
         Some(_) => invalid(format!("the length of {name} must be from 1 to {LENGTH_MAX}")),
+    }
+}
+
+/// The precision and the scale that stand for those of `numeric` in a cast whose result is stored in
+/// a column without a size. The write then finds the places that it has to round.
+const UNROUNDED_SIZE: (u8, i8) = (76, 48);
+
+/// Returns the target of a cast to `numeric` or `numeric[]` with [`UNROUNDED_SIZE`].
+pub(crate) fn unrounded_numeric(own: &DataType) -> FieldRef {
+    let wide = DataType::Decimal256(UNROUNDED_SIZE.0, UNROUNDED_SIZE.1);
+    let to = if own.is_list() { DataType::new_list(wide, true) } else { wide };
+    Arc::new(Field::new("", to, true))
+}
+
+/// As [`unrounded_numeric`], for the SQL of a value that is stored in a column of a declared type.
+pub fn postpone_rounding(value: &mut ast::Expr, declared: Option<&String>) {
+    match value {
+        _ if declared.is_none_or(|it| it != UNSIZED_NUMERIC) => {}
+        ast::Expr::Nested(inner) => postpone_rounding(inner, declared),
+        ast::Expr::Cast { data_type, .. }
+            if declared_type(data_type).ok().flatten().as_ref() == declared =>
+        {
+            let size = ExactNumberInfo::PrecisionAndScale(
+                UNROUNDED_SIZE.0.into(),
+                UNROUNDED_SIZE.1.into(),
+            );
+            match data_type {
+                Name::Array(ArrayElemTypeDef::SquareBracket(element, _)) => {
+                    **element = Name::Numeric(size)
+                }
+                scalar => *scalar = Name::Numeric(size),
+            }
+        }
+        _ => {}
     }
 }
 

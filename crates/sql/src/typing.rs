@@ -26,7 +26,7 @@ mod value;
 mod vectors;
 mod zones;
 
-use alluvium_types::{Dialect, TextFormat};
+use alluvium_types::{Dialect, Revision, Rules, TextFormat};
 use arrow::datatypes::DataType;
 
 pub use self::library::positional;
@@ -50,6 +50,7 @@ pub(crate) struct Types<'a> {
     catalog: &'a dyn Catalog,
     columns: &'a Columns,
     dialect: Dialect,
+    revision: Revision,
     zone: Option<&'a str>,
     rounds_floats: bool,
     /// Whether it is for a condition over one row. A stored one may compare a `uuid` with any text.
@@ -81,6 +82,7 @@ impl<'a> Types<'a> {
             catalog,
             columns,
             dialect: options.dialect,
+            revision: options.revision,
             zone: options.zone.as_deref(),
             rounds_floats: options.rounds_floats,
             is_condition: false,
@@ -92,6 +94,11 @@ impl<'a> Types<'a> {
 impl Types<'_> {
     fn is_postgresql(&self) -> bool {
         self.dialect == Dialect::Postgresql
+    }
+
+    /// Returns whether the rules that the PostgreSQL dialect got in its second revision apply.
+    fn is_revised(&self) -> bool {
+        self.is_postgresql() && Revision::Second <= self.revision
     }
 
     /// Returns the type of an expression. It is also `Unknown` if the expression is invalid.
@@ -145,11 +152,13 @@ impl Types<'_> {
 
     /// Types stored SQL, which has its own dialect, and none of the session's styles.
     fn in_dialect(&self, args: Vec<Expr>) -> Result<Value> {
-        let dialect = args.get(1).and_then(Expr::as_text).and_then(Dialect::named);
-        let (Some(dialect), Ok([stored, _])) = (dialect, <[Expr; 2]>::try_from(args)) else {
+        let rules = args.get(1).and_then(Expr::as_text).and_then(Rules::named);
+        let (Some(Rules { dialect, revision }), Ok([stored, _])) =
+            (rules, <[Expr; 2]>::try_from(args))
+        else {
             return invalid(format!("{IN_DIALECT} takes a value and the name of a dialect"));
         };
-        let mut value = Self { dialect, rounds_floats: false, ..*self }.typed(stored)?;
+        let mut value = Self { dialect, revision, rounds_floats: false, ..*self }.typed(stored)?;
         if !value.expr.args.is_empty() && value.class() != Class::Exact {
             value.wrap(Internal::Stored, value.own.clone());
         }
@@ -174,6 +183,16 @@ impl Types<'_> {
             Kind::Like { .. } if operands.iter().any(|it| it.own.is_nested()) => {
                 let (text, pattern) = (operands[0].type_name(), operands[1].type_name());
                 return operators::missing(&[&text, "LIKE", &pattern]);
+            }
+            Kind::Like { ignores_case: false, .. }
+                if self.is_revised()
+                    && operands.iter().any(|it| it.own.is(DataType::is_binary)) =>
+            {
+                for side in operands.iter_mut().filter(|it| !it.own.is_text()) {
+                    side.read_as(&DataType::Binary);
+                    *side = self.call_of("bytea_chars", vec![side.take()])?;
+                }
+                SqlType::BOOLEAN
             }
             Kind::Between { .. } | Kind::Like { .. } | Kind::Subquery(..) => SqlType::BOOLEAN,
             Kind::Quantified { op, is_all } => return self.quantified(op, *is_all, operands),

@@ -76,8 +76,17 @@ impl Configuration {
     }
 
     /// Calls `each` with every lexeme and its position, from 1. Stop words have positions too.
-    pub fn lexemes(&self, text: &str, mut each: impl FnMut(String, usize)) {
-        let mut position = 0;
+    pub fn lexemes(&self, text: &str, each: impl FnMut(String, usize)) {
+        self.lexemes_after(0, text, each);
+    }
+
+    /// As [`Self::lexemes`], for a text that follows a position. Returns its last one.
+    pub(crate) fn lexemes_after(
+        &self,
+        mut position: usize,
+        text: &str,
+        mut each: impl FnMut(String, usize),
+    ) -> usize {
         tokens::split(text, &mut |token, is_word| {
             position += 1;
             let lowercase: String =
@@ -92,5 +101,6 @@ impl Configuration {
                 }
             }
         });
+        position
     }
 }

@@ -34,10 +34,24 @@ impl Vector {
     /// `to_tsvector`.
     #[must_use]
     pub fn of(text: &str, configuration: &Configuration) -> Self {
-        let mut all = Self::default();
-        configuration.lexemes(text, |lexeme, position| {
-            all.0.entry(lexeme).or_default().push(Occurrence::new(position, 0));
-        });
+        Self::of_parts([text], configuration)
+    }
+
+    /// `to_tsvector` of several texts. A position between them keeps a phrase from matching across.
+    #[must_use]
+    pub fn of_parts(
+        texts: impl IntoIterator<Item = impl AsRef<str>>,
+        configuration: &Configuration,
+    ) -> Self {
+        let (mut all, mut last) = (Self::default(), 0);
+        for text in texts {
+            let mut has_lexeme = false;
+            last = configuration.lexemes_after(last, text.as_ref(), |lexeme, position| {
+                has_lexeme = true;
+                all.0.entry(lexeme).or_default().push(Occurrence::new(position, 0));
+            });
+            last += usize::from(has_lexeme);
+        }
         all.normalized(OCCURRENCES_MAX)
     }
 

@@ -24,6 +24,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::definition::{Definition, Property};
 use crate::limits::{BODY_BYTES_MAX, ENTRY_BYTES_MAX, HEADER_BYTES_MAX, KIB, UPLOAD_PARTS_MAX};
+use crate::rules::needs_dependency_format;
 use crate::{
     AccessChange, BucketChange, CatalogChange, Command, DataType, Drop, Envelope, Error, Evolve,
     Incarnation, IndexChange, Keep, KeepChange, Maintenance, PolicySetting, ProfileChange,
@@ -296,6 +297,11 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         | Command::Expire(_)
         | Command::Swept(_)
         | Command::Drop(_) => 1,
+        Command::PutView(put) | Command::PutViewOver(crate::PutViewOver { put, .. })
+            if put.stored_sql().is_some_and(needs_dependency_format) =>
+        {
+            DEPENDENCY_FORMAT
+        }
         Command::PutView(_) | Command::DropView(_) => 4,
         Command::Access(
             AccessChange::CreateExpiring { .. }
@@ -367,8 +373,8 @@ fn version_of_step(step: &Step) -> u16 {
         Step::Define(Definition::Sequence(_, crate::SequenceChange::ExpectNotPast(_))) => {
             DEPENDENCY_FORMAT
         }
-        Step::Define(Definition::PutQueryView { view, .. })
-            if crate::Dialect::of_stored_query(&view.query).1.is_some() =>
+        Step::Define(definition)
+            if definition.stored_sql().is_some_and(needs_dependency_format) =>
         {
             DEPENDENCY_FORMAT
         }

@@ -2,10 +2,7 @@
 
 use bincode::{Decode, Encode};
 
-/// Precedes stored SQL of the PostgreSQL dialect. The SQL itself never begins with a comment.
-const POSTGRESQL_PREFIX: &str = "/* postgresql */ ";
-/// Enclose the time zone of a view, between the dialect's prefix and the query.
-const ZONE_MARKS: (&str, &str) = ("/* time zone ", " */ ");
+use crate::Rules;
 
 /// The types, names and results that SQL has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Encode, Decode)]
@@ -35,37 +32,17 @@ impl Dialect {
             .find(|it| it.name().eq_ignore_ascii_case(name))
     }
 
-    /// Returns the text to store for a view's query, a row filter or a default of this dialect.
+    /// Returns the text to store for SQL of this dialect in entry format 14: see [`Rules`].
     #[must_use]
     pub fn stored(self, sql: &str) -> String {
-        match self {
-            Self::Alluvium => sql.to_owned(),
-            Self::Postgresql => format!("{POSTGRESQL_PREFIX}{sql}"),
-        }
+        Rules::newest(self, crate::codec::IDENTITY_FORMAT).stored(sql)
     }
 
     /// Returns the dialect and the SQL of a stored text.
     #[must_use]
     pub fn of_stored(text: &str) -> (Self, &str) {
-        text.strip_prefix(POSTGRESQL_PREFIX)
-            .map_or((Self::Alluvium, text), |sql| (Self::Postgresql, sql))
-    }
-
-    /// Returns the text to store for a view's query. A time zone needs entry format 15.
-    #[must_use]
-    pub fn stored_query(self, zone: Option<&str>, sql: &str) -> String {
-        let (start, end) = ZONE_MARKS;
-        zone.map_or_else(|| self.stored(sql), |it| self.stored(&format!("{start}{it}{end}{sql}")))
-    }
-
-    /// Returns the dialect, the time zone and the SQL of a view's stored query.
-    #[must_use]
-    pub fn of_stored_query(text: &str) -> (Self, Option<&str>, &str) {
-        let (dialect, text) = Self::of_stored(text);
-        match text.strip_prefix(ZONE_MARKS.0).and_then(|rest| rest.split_once(ZONE_MARKS.1)) {
-            Some((zone, sql)) => (dialect, Some(zone), sql),
-            None => (dialect, None, text),
-        }
+        let (rules, sql) = Rules::of_stored(text);
+        (rules.dialect, sql)
     }
 }
 
@@ -75,7 +52,8 @@ pub fn declared_length(declared_type: &str) -> Option<usize> {
     declared_type.strip_suffix(')')?.split_once('(')?.1.parse().ok()
 }
 
-/// The declared type of a `numeric` without a size. Its column stores a fixed number of places.
+/// The declared type of a `numeric` without a size, and of an array of them. Its column stores a
+/// fixed number of places.
 pub const UNSIZED_NUMERIC: &str = "numeric";
 
 /// Returns the format of the elements of a declared type such as `uuid[]`.

@@ -29,12 +29,16 @@ pub struct NewIndex {
 
 impl NewIndex {
     /// Returns the first entry format that has it.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are those of format 9")]
     pub(crate) fn format(&self) -> u16 {
-        let is_new = matches!(
-            self.options.params.method,
-            IndexMethod::Gin { .. } | IndexMethod::Unused { .. }
-        );
-        if is_new { crate::codec::IDENTITY_FORMAT } else { 9 }
+        let is_revised = |sql: &String| crate::rules::needs_dependency_format(sql);
+        match &self.options.params.method {
+            IndexMethod::Unused { keys, .. } if keys.iter().any(|it| is_revised(&it.0)) => {
+                crate::codec::DEPENDENCY_FORMAT
+            }
+            IndexMethod::Gin { .. } | IndexMethod::Unused { .. } => crate::codec::IDENTITY_FORMAT,
+            _ => 9,
+        }
     }
 }
 

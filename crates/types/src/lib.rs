@@ -37,6 +37,7 @@ mod name;
 mod profile;
 mod recipe;
 mod response;
+mod rules;
 mod schema;
 mod script;
 mod sequence;
@@ -95,6 +96,7 @@ pub use name::{BucketName, DatasetName, SecretName, UserName};
 pub use profile::{Profile, ProfileChange, ProfileFault, ProfileOptions};
 pub use recipe::{Codec, Recipe};
 pub use response::{FileFault, LanceFault, MoveFault, Outcome, Rejection, Response, UploadFault};
+pub use rules::{Revision, Rules};
 pub use schema::{DataType, DatasetOptions, Field, Schema, SchemaChange, TimeUnit};
 pub use sequence::{
     Allocation, Generated, SequenceChange, SequenceDefault, SequenceId, SequenceOptions,

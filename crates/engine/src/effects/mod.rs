@@ -36,15 +36,31 @@ impl SharedEffects {
     }
 }
 
+/// The most notices, and the most warnings, that are kept for a statement.
+pub(crate) const NOTICES_MAX: usize = 16;
+
 /// What belongs to one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
     /// The last value of each sequence, and under `None` that of any.
     last_values: Mutex<BTreeMap<Option<SequenceId>, i64>>,
     pub(crate) locks: SessionLocks,
+    warnings: Mutex<Vec<String>>,
 }
 
 impl Connection {
+    /// Keeps a warning for the client, unless it repeats one.
+    pub(crate) fn warn(&self, warning: String) {
+        let mut all = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        if all.len() < NOTICES_MAX && !all.contains(&warning) {
+            all.push(warning);
+        }
+    }
+
+    pub(crate) fn take_warnings(&self) -> Vec<String> {
+        std::mem::take(&mut self.warnings.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     pub(crate) fn last_values(&self) -> MutexGuard<'_, BTreeMap<Option<SequenceId>, i64>> {
         self.last_values.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -15,7 +15,7 @@ impl Node {
     /// Returns the warnings of the session's statements since the last call.
     #[must_use]
     pub fn take_warnings(&self) -> Vec<String> {
-        self.session.as_ref().map(|session| session.take_warnings()).unwrap_or_default()
+        self.session.as_ref().map(|session| session.connection.take_warnings()).unwrap_or_default()
     }
 
     /// Forgets what `currval` and `lastval` would return.

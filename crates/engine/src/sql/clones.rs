@@ -136,7 +136,9 @@ impl SqlExecutor {
         let Some((then, now)) = read(at)?.zip(read(LogIndex::MAX)?) else { return Ok(()) };
         let is_misapplied = |rule: &RowRule| match rule {
             RowRule::UniqueKey(_) => now.schema.has_key_of(&then.schema),
-            RowRule::Length(column, _) => then.schema.fields.iter().any(|it| it.id == *column),
+            RowRule::Length(column, _) | RowRule::Declared(column, _) => {
+                then.schema.fields.iter().any(|it| it.id == *column)
+            }
             // A constraint has the first schema version for which it holds.
             RowRule::Unique(_) | RowRule::Check(..) | RowRule::Generated(..) => false,
         };

@@ -19,10 +19,10 @@ use crate::api::Caller;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::query::SqlExecutor;
-use crate::sql::rounding::RoundingCheck;
 use crate::sql::transaction::Isolation;
 use crate::tables::ddl::Tables;
 use crate::tables::defaults::{COMPUTED_BYTES_MAX, SizedDefaults, assigned, for_defaults};
+use crate::tables::rounding::RoundingCheck;
 
 /// The target table and columns of a `COPY`.
 #[derive(Debug, Clone)]
@@ -50,7 +50,7 @@ impl Intake {
             columns: columns.to_vec(),
             schema: alluvium_rows::to_arrow(&target.schema),
             defaults: SizedDefaults::of(&view, target, columns)?,
-            rounding: RoundingCheck::of(target, &view, executor.session.as_ref())?,
+            rounding: executor.tables.rounding_check(&view, target)?,
             seen: Arc::new(for_defaults(pending)),
             mode: pending.mode(&view)?,
         })
@@ -92,7 +92,7 @@ impl Intake {
     /// # Errors
     /// [`StatementFault::NotAValue`] if a value is invalid for its column's type.
     pub fn rows(&self, texts: &RecordBatch) -> Result<RecordBatch, Error> {
-        self.rounding.check(&self.columns, texts.columns())?;
+        self.rounding.check_all(&self.columns, texts.columns())?;
         placed(texts, &self.columns, &self.schema, &self.mode)
     }
 
@@ -125,11 +125,12 @@ impl Intake {
         if found != expected {
             return Err(StatementFault::ColumnCount { found, expected }.into());
         }
-        rounding.check(columns, given.columns())?;
+        rounding.check_all(columns, given.columns())?;
         if defaults.defaults.is_empty() || given.num_rows() == 0 {
             return placed(given, columns, schema, mode);
         }
         let mut values = defaults.values(tables, given.num_rows(), seen).await?;
+        values.iter().try_for_each(|(name, own)| rounding.check(name, own))?;
         values.splice(0..0, columns.iter().cloned().zip(given.columns().iter().cloned()));
         let all = Vec::from_iter(values.iter().map(|(name, _)| name.clone()));
         let values = RecordBatch::try_from_iter(values).map_err(alluvium_rows::Error::from)?;

@@ -14,7 +14,6 @@ mod key_update;
 pub(crate) mod literal_insert;
 pub(crate) mod lock_wait;
 pub(crate) mod query;
-mod rounding;
 pub(crate) mod session;
 pub(crate) mod sources;
 pub(crate) mod stream;

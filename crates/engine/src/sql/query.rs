@@ -92,11 +92,11 @@ impl SqlExecutor {
 
     /// Returns the mode of a statement outside a transaction.
     pub(crate) fn mode(&self) -> Result<SqlMode, Error> {
-        Ok(SqlMode {
-            dialect: alluvium_state_machine::catalog::dialect(self.cx.view())?,
-            zone: self.session.as_ref().and_then(|it| it.zone()),
-            style: self.session.as_ref().map(|it| it.style()).unwrap_or_default(),
-        })
+        Ok(SqlMode::new(
+            alluvium_state_machine::catalog::dialect(self.cx.view())?,
+            self.session.as_ref().and_then(|it| it.zone()),
+            self.session.as_ref().map(|it| it.style()).unwrap_or_default(),
+        ))
     }
 
     pub(crate) fn sql_over<'a>(

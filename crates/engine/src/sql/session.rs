@@ -9,10 +9,7 @@ use std::time::Duration;
 use alluvium_query::{Distribution, Pending, SessionNames, TextStyle};
 use alluvium_types::Step;
 
-use crate::effects::Connection;
-
-/// Notices that wait for a client. One that never asks for them gets only the first.
-const NOTICES_MAX: usize = 16;
+use crate::effects::{Connection, NOTICES_MAX};
 
 #[derive(Debug, Default)]
 pub(crate) struct SqlSession {
@@ -29,7 +26,6 @@ struct State {
     distribution: Option<Distribution>,
     lock_timeout: Option<Duration>,
     notices: Vec<String>,
-    warnings: Vec<String>,
 }
 
 /// The temporary tables of a session.
@@ -103,15 +99,6 @@ impl SqlSession {
     pub(crate) fn notify(&self, notice: String) {
         let notices = &mut self.state().notices;
         notices.extend((notices.len() < NOTICES_MAX).then_some(notice));
-    }
-
-    pub(crate) fn warn(&self, warning: String) {
-        let warnings = &mut self.state().warnings;
-        warnings.extend((warnings.len() < NOTICES_MAX).then_some(warning));
-    }
-
-    pub(crate) fn take_warnings(&self) -> Vec<String> {
-        std::mem::take(&mut self.state().warnings)
     }
 
     pub(crate) fn take_notices(&self) -> Vec<String> {

@@ -53,8 +53,13 @@ pub(crate) fn open_query(
         pinned_bytes: config.pinned_memory_bytes,
         answers_bytes: config.answer_cache_bytes,
     };
-    let facts =
-        NodeFacts { raft: raft.clone(), store: Arc::clone(store), board: Arc::clone(board), lance };
+    let facts = NodeFacts {
+        raft: raft.clone(),
+        store: Arc::clone(store),
+        board: Arc::clone(board),
+        lance,
+        is_single_node: replica.cx.is_single_node(),
+    };
     let sources = Sources {
         view: Arc::clone(store) as _,
         log: Arc::new(NodeLog::new(raft.clone())),
@@ -77,9 +82,14 @@ pub(crate) struct NodeFacts {
     pub(crate) store: Arc<RocksStore>,
     pub(crate) board: Arc<Board>,
     pub(crate) lance: Arc<LanceDirectory>,
+    pub(crate) is_single_node: bool,
 }
 
 impl SystemSource for NodeFacts {
+    fn is_single_node(&self) -> bool {
+        self.is_single_node
+    }
+
     fn jobs(&self) -> Vec<JobReport> {
         self.board.reports(self.store.as_ref(), &self.raft)
     }

@@ -19,6 +19,7 @@ use crate::effects::ClientEffects;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
+use crate::tables::rounding::RoundingCheck;
 
 /// The bytes of defaults, or of generated values, at which a slice of a batch ends.
 pub(super) const SLICE_BYTES: u64 = 4 * 1024 * 1024;
@@ -40,6 +41,7 @@ struct Completion {
     seen: Pending,
     schema: Schema,
     mode: SqlMode,
+    rounding: RoundingCheck,
     /// Those of the columns that it lacks.
     missing: SizedDefaults,
     /// For each column with a mask, its default and the rows that get it.
@@ -115,6 +117,7 @@ impl Completion {
             {
                 let nth = rows.schema_ref().index_of(&name).expect("a mask has its column");
                 let field = table.field_with_name(&name).expect("a default has its column");
+                self.rounding.check(&name, &own)?;
                 let own = assigned(&own, field, &self.mode)?;
                 columns[nth] = merged(&self.schema, &name, [&columns[nth], &own], &mask)?;
                 fields[nth] = loose(field, &columns[nth]);
@@ -123,6 +126,7 @@ impl Completion {
         let values = self.missing.values(&self.tables, count, &self.seen).await?;
         for (nth, field) in table.fields().iter().enumerate() {
             let Some((_, own)) = values.iter().find(|it| it.0 == *field.name()) else { continue };
+            self.rounding.check(field.name(), own)?;
             let (own, nth) = (assigned(own, field, &self.mode)?, nth.min(fields.len()));
             fields.insert(nth, loose(field, &own));
             columns.insert(nth, own);
@@ -220,6 +224,7 @@ impl Tables {
             seen: for_defaults(seen),
             schema: target.schema.clone(),
             mode: SqlMode { dialect: catalog::dialect(&view)?, ..SqlMode::default() },
+            rounding: self.rounding_check(&view, target)?,
             missing,
             masked,
             rows,

@@ -13,21 +13,26 @@ use arrow::datatypes::Field;
 use super::ddl::Tables;
 use super::declared_types::fit;
 use super::defaults::{SLICE_BYTES, assigned, fixed_width, value_bytes};
+use super::rounding::RoundingCheck;
 use crate::error::Error;
 use crate::log::targets::Target;
 
 /// The rows for which values of unknown size are computed at once.
 const PIECE_ROWS: usize = 64;
 
-/// Computes the generated columns of a table, if it has any. Each has its position and its field.
-#[derive(Debug)]
-pub(super) struct Generator(Vec<(usize, Field, Arc<Formula>)>);
+/// Computes the generated columns of a table, if it has any.
+#[derive(Debug, Default)]
+pub(super) struct Generator {
+    /// Each has its position and its field.
+    columns: Vec<(usize, Field, Arc<Formula>)>,
+    rounding: RoundingCheck,
+}
 
 impl Tables {
     pub(super) fn generator(
         &self,
         view: &dyn View,
-        Target { record, schema }: &Target,
+        target @ Target { record, schema }: &Target,
         declared_types: &BTreeMap<String, String>,
     ) -> Result<Generator, Error> {
         let (mut all, mut columns) = (catalog::constraints(view, record.dataset)?, Vec::new());
@@ -38,7 +43,7 @@ impl Tables {
                 && it.columns.iter().all(|it| schema.field(it).is_some())
         });
         if all.is_empty() {
-            return Ok(Generator(columns));
+            return Ok(Generator::default());
         }
         for (nth, field) in alluvium_rows::to_arrow(schema).fields().iter().enumerate() {
             if let Some(own) = all.iter().find(|it| it.generated_column() == Some(field.name())) {
@@ -46,13 +51,13 @@ impl Tables {
                 columns.push((nth, field, self.query.formula(own, schema, declared_types)?));
             }
         }
-        Ok(Generator(columns))
+        Ok(Generator { columns, rounding: self.rounding_check(view, target)? })
     }
 }
 
 impl Generator {
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.columns.is_empty()
     }
 
     /// Returns the first rows with the generated columns, which replace any that the rows have. It
@@ -67,7 +72,9 @@ impl Generator {
             return Ok(rows.clone());
         }
         let count = rows.num_rows();
-        if count <= PIECE_ROWS || self.0.iter().all(|it| fixed_width(it.1.data_type()).is_some()) {
+        if count <= PIECE_ROWS
+            || self.columns.iter().all(|it| fixed_width(it.1.data_type()).is_some())
+        {
             return Ok(self.fill(declared_types, rows, first_row)?.0);
         }
         let (mut pieces, mut done, mut bytes) = (Vec::new(), 0, 0);
@@ -89,11 +96,12 @@ impl Generator {
     ) -> Result<(RecordBatch, u64), Error> {
         let (mut fields, mut columns, mut bytes) =
             (rows.schema_ref().fields().to_vec(), rows.columns().to_vec(), 0);
-        for (nth, field, formula) in &self.0 {
+        for (nth, field, formula) in &self.columns {
             let inputs =
                 inputs(rows, formula.inputs()).map_err(|error| error.moved_by(first_row))?;
-            let values =
-                assigned(&formula.evaluate(&fit(declared_types, inputs)?)?, field, formula.mode())?;
+            let values = formula.evaluate(&fit(declared_types, inputs)?)?;
+            self.rounding.check(field.name(), &values)?;
+            let values = assigned(&values, field, formula.mode())?;
             bytes += value_bytes(&values);
             let given = fields.iter().position(|it| it.name() == field.name());
             let start = given.unwrap_or(fields.len().min(*nth));

@@ -15,6 +15,7 @@ pub(crate) mod key_locks;
 pub(crate) mod keys;
 pub(crate) mod listing;
 pub(crate) mod personal;
+pub(crate) mod rounding;
 pub(crate) mod types;
 mod unique;
 pub(crate) mod upload;

@@ -26,6 +26,10 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("bytea_btrim(bytea, bytea) bytea", |call| Ok(trimmed(call, [true, true]))),
     ("bytea_ltrim(bytea, bytea) bytea", |call| Ok(trimmed(call, [true, false]))),
     ("bytea_rtrim(bytea, bytea) bytea", |call| Ok(trimmed(call, [false, true]))),
+    // An operand of `LIKE`, with a character for each byte.
+    ("bytea_chars(bytea) text", |call| {
+        Ok(String::from_iter(call[0].bytes().iter().map(|it| char::from(*it))).into())
+    }),
     ("length(bytea) int", |call| Ok(call[0].bytes().len().into())),
     ("octet_length(bytea) int", |call| Ok(call[0].bytes().len().into())),
     ("bit_length(bytea) int", |call| Ok((8 * call[0].bytes().len()).into())),

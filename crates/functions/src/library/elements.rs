@@ -10,8 +10,8 @@ use crate::value::Value;
 
 pub(super) const FUNCTIONS: Scalars = &[
     ("array_assign(T[]?, int?, T?) T[]", assign_element),
-    ("jsonb_assign(jsonb?, text?, jsonb?) jsonb", assign_member),
-    ("jsonb_assign(jsonb?, int?, jsonb?) jsonb", assign_member),
+    // The document, the new value and the subscripts.
+    ("jsonb_assign(jsonb?, jsonb?, any?...) jsonb", assign_member),
     ("is_json(text, text) boolean", |call| {
         let value = parsed(call[0].text()).and_then(Json::of);
         Ok(Value::Boolean(value.is_ok_and(|it| match (call[1].text(), it) {
@@ -41,36 +41,62 @@ fn assign_element<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     Ok(Value::Array(elements))
 }
 
-/// NULL becomes an object, or an array if the subscript is a number. An array grows with nulls.
+/// What is missing on the path becomes an object, or an array if its subscript is a number.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are no subscripts")]
 fn assign_member<'a>(call: &Call<'a>) -> Result<Value<'a>> {
-    let key = call[1].non_null().ok_or_else(null_subscript)?.to_string();
-    let value = call[2].optional_text().unwrap_or("null");
-    let empty = if matches!(call[1], Value::Integer(_)) { "[]" } else { "{}" };
-    let document = parsed(call[0].optional_text().unwrap_or(empty)).and_then(Json::of);
-    let text = match document.map_err(invalid_text)? {
+    let (mut levels, mut document) = (Vec::new(), call[0].optional_text());
+    for subscript in &call[2..] {
+        let (key, is_number) = match subscript {
+            Value::Null => return Err(null_subscript()),
+            Value::Integer(position) => (position.to_string(), true),
+            Value::Text(key) => (key.to_string(), !levels.is_empty() && key.parse::<i32>().is_ok()),
+            _ => {
+                return Err(with_state("42804", "a subscript of jsonb must be an integer or text"));
+            }
+        };
+        let level = parsed(document.unwrap_or(if is_number { "[]" } else { "{}" }));
+        let level = level.and_then(Json::of).map_err(invalid_text)?;
+        document = match &level {
+            Json::Object(members) => members.get(&key),
+            Json::Array(elements) => elements.get(element_index(&key, elements.len())?),
+            Json::Text(_) | Json::Scalar(_) => None,
+        }
+        .map(|it| it.get());
+        levels.push((level, key));
+    }
+    let mut text = call[1].optional_text().unwrap_or("null").to_owned();
+    for (level, key) in levels.iter().rev() {
+        text = with_member(call, level, key, &text)?;
+    }
+    Ok(canonical_text(&text, TextFormat::Jsonb).map_err(invalid_text)?.into())
+}
+
+fn element_index(key: &str, count: usize) -> Result<usize> {
+    let not_integer = |_| invalid_text(format!("subscript {key:?} of an array is no integer"));
+    let position: isize = key.parse().map_err(not_integer)?;
+    let index = usize::try_from(position).ok().or(count.checked_add_signed(position));
+    index.ok_or_else(|| invalid_parameter(format!("subscript {key} is out of range")))
+}
+
+/// An array grows with nulls.
+fn with_member(call: &Call<'_>, document: &Json<'_>, key: &str, value: &str) -> Result<String> {
+    match document {
         Json::Object(members) => {
             let others = members.iter().map(|(key, it)| (key.as_str(), it.get()));
-            let all = others.chain([(key.as_str(), value)]);
+            let all = others.filter(|it| it.0 != key).chain([(key, value)]);
             let all = Vec::from_iter(all.map(|(key, it)| format!("{}:{it}", json_string(key))));
-            format!("{{{}}}", all.join(","))
+            Ok(format!("{{{}}}", all.join(",")))
         }
         Json::Array(elements) => {
             let mut elements = Vec::from_iter(elements.iter().map(|it| it.get()));
-            let not_integer =
-                |_| invalid_text(format!("subscript {key:?} of an array is no integer"));
-            let position: isize = key.parse().map_err(not_integer)?;
-            let index =
-                usize::try_from(position).ok().or(elements.len().checked_add_signed(position));
-            let index = index
-                .ok_or_else(|| invalid_parameter(format!("subscript {key} is out of range")))?;
-            call.reserve(index.saturating_mul(size_of::<&str>()))?;
+            let index = element_index(key, elements.len())?;
+            call.reserve(index.saturating_mul(size_of::<&str>()).saturating_add(value.len()))?;
             elements.resize(elements.len().max(index + 1), "null");
             elements[index] = value;
-            format!("[{}]", elements.join(","))
+            Ok(format!("[{}]", elements.join(",")))
         }
         Json::Text(_) | Json::Scalar(_) => {
-            return Err(invalid_parameter("cannot assign to a member of a JSON scalar"));
+            Err(invalid_parameter("cannot assign to a member of a JSON scalar"))
         }
-    };
-    Ok(canonical_text(&text, TextFormat::Jsonb).map_err(invalid_text)?.into())
+    }
 }

@@ -5,6 +5,7 @@
 
 use alluvium_rows::formatted::{Json, canonical_text, parsed};
 use alluvium_types::TextFormat;
+use serde_json::value::RawValue;
 
 use crate::error::{Result, invalid_text};
 use crate::value::Value;
@@ -30,4 +31,23 @@ fn index(position: i64, count: usize) -> Option<usize> {
     let position = isize::try_from(position).ok()?;
     let index = usize::try_from(position).ok().or(count.checked_add_signed(position));
     index.filter(|index| *index < count)
+}
+
+/// Splits valid JSON into punctuation and scalars.
+pub(super) fn tokens(mut text: &str) -> impl Iterator<Item = &str> + Clone {
+    std::iter::from_fn(move || {
+        text = text.trim_ascii_start();
+        let length = match text.as_bytes().first()? {
+            b'{' | b'}' | b'[' | b']' | b',' | b':' => 1,
+            _ => serde_json::Deserializer::from_str(text)
+                .into_iter::<&RawValue>()
+                .next()?
+                .ok()?
+                .get()
+                .len(),
+        };
+        let token;
+        (token, text) = text.split_at(length);
+        Some(token)
+    })
 }

@@ -19,6 +19,8 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("numeric_series(numeric, numeric, numeric = 1) numeric[]", series),
     ("scale(numeric) int", |call| Ok(scale(&call[0].numeric()?))),
     ("min_scale(numeric) int", |call| Ok(scale(&call[0].numeric()?.normalized()))),
+    // The binder keeps the digits of a decimal, and only changes how it is printed.
+    ("trim_scale(numeric) numeric", |call| Ok(Value::Numeric(call[0].numeric()?))),
     ("to_hex(int) text", |call| Ok(format!("{:x}", call[0].integer() & 0xffff_ffff).into())),
     ("width_bucket(numeric, numeric, numeric, int) int", width_bucket),
     ("width_bucket(float8, float8, float8, int) int", width_bucket),

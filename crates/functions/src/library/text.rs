@@ -17,6 +17,7 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("substr(text, int, int = 2147483647) text", |call| {
         Ok(String::from_iter(substring(call, call[0].text().chars())?).into())
     }),
+    ("unistr(text) text", |call| Ok(unescaped(call[0].text())?.into())),
     ("num_nulls(any?...) int", |call| Ok(call.iter().filter(|it| it.is_null()).count().into())),
     ("num_nonnulls(any?...) int", |call| {
         Ok(call.iter().filter_map(Value::non_null).count().into())
@@ -49,6 +50,34 @@ pub(super) fn substring<T>(
     }
     let within = |index| usize::try_from(index).unwrap_or(0);
     Ok(items.take(within(start + count)).skip(within(start)))
+}
+
+/// Replaces the escapes `\XXXX`, `\+XXXXXX`, `\uXXXX` and `\UXXXXXXXX` by their characters.
+fn unescaped(mut text: &str) -> Result<String> {
+    let invalid = || with_state("42601", "invalid Unicode escape");
+    // Two escapes can be a surrogate pair.
+    let mut units = Vec::new();
+    while let Some((plain, escape)) = text.split_once('\\') {
+        units.extend(plain.encode_utf16());
+        let (start, end) = match escape.as_bytes().first() {
+            Some(b'\\') => (1, 1),
+            Some(b'+') => (1, 7),
+            Some(b'u') => (1, 5),
+            Some(b'U') => (1, 9),
+            _ => (0, 4),
+        };
+        let digits =
+            escape.get(start..end).filter(|it| it.bytes().all(|it| it.is_ascii_hexdigit()));
+        let code = u32::from_str_radix(digits.ok_or_else(invalid)?, 16).unwrap_or(b'\\'.into());
+        match (u16::try_from(code), char::from_u32(code)) {
+            (Ok(unit @ 1..), _) => units.push(unit),
+            (Err(_), Some(wide)) => units.extend_from_slice(wide.encode_utf16(&mut [0; 2])),
+            _ => return Err(invalid()),
+        }
+        text = &escape[end..];
+    }
+    units.extend(text.encode_utf16());
+    String::from_utf16(&units).map_err(|_unpaired| invalid())
 }
 
 /// Returns a `LIKE` pattern with the backslash as its escape character.

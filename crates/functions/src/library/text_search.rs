@@ -10,6 +10,7 @@ use alluvium_text_search::{
 use crate::call::Call;
 use crate::error::{Result, invalid_parameter, with_state};
 use crate::library::Scalars;
+use crate::library::json::tokens;
 use crate::value::Value;
 
 pub(super) const FUNCTIONS: Scalars = &[
@@ -19,10 +20,14 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("regconfigin(text) text", |call| Ok(Configuration::named(call[0].text())?.name().into())),
     ("to_tsvector(text) text", to_vector),
     ("to_tsvector(text, text) text", to_vector),
-    ("to_tsvector(json) text", refuse_json),
-    ("to_tsvector(jsonb) text", refuse_json),
-    ("to_tsvector(text, json) text", refuse_json),
-    ("to_tsvector(text, jsonb) text", refuse_json),
+    ("to_tsvector(json) text", of_json_strings),
+    ("to_tsvector(jsonb) text", of_json_strings),
+    ("to_tsvector(text, json) text", of_json_strings),
+    ("to_tsvector(text, jsonb) text", of_json_strings),
+    ("json_to_tsvector(json, jsonb) text", of_json_parts),
+    ("json_to_tsvector(text, json, jsonb) text", of_json_parts),
+    ("jsonb_to_tsvector(jsonb, jsonb) text", of_json_parts),
+    ("jsonb_to_tsvector(text, jsonb, jsonb) text", of_json_parts),
     ("to_tsquery(text) text", |call| to_query(call, Query::of)),
     ("to_tsquery(text, text) text", |call| to_query(call, Query::of)),
     ("plainto_tsquery(text) text", |call| to_query(call, Query::of_words)),
@@ -118,8 +123,42 @@ fn to_vector<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     shown(Vector::of(call[call.len() - 1].text(), configuration(call)?))
 }
 
-fn refuse_json<'a>(_call: &Call<'a>) -> Result<Value<'a>> {
-    Err(with_state("0A000", "to_tsvector of JSON is not supported; extract the text with ->>"))
+fn of_json_strings<'a>(call: &Call<'a>) -> Result<Value<'a>> {
+    of_json(call[call.len() - 1].text(), &["string"], configuration(call)?)
+}
+
+/// The last argument names the parts of the document to use.
+fn of_json_parts<'a>(call: &Call<'a>) -> Result<Value<'a>> {
+    const PARTS: [&str; 5] = ["all", "boolean", "key", "numeric", "string"];
+    let (named, [document, filter]) = call.split_last_chunk().expect("the signatures have both");
+    let flags = filter.text().strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    let flags = tokens(flags.unwrap_or(filter.text())).filter(|it| *it != ",");
+    let part = |flag: &str| {
+        let own = PARTS.into_iter().find(|it| flag.eq_ignore_ascii_case(&format!("\"{it}\"")));
+        own.ok_or_else(|| {
+            invalid_parameter(format!("the filter takes the strings {}", PARTS.join(", ")))
+        })
+    };
+    let configuration =
+        Configuration::named(named.first().map_or(DEFAULT_CONFIGURATION, Value::text))?;
+    of_json(document.text(), &flags.map(part).collect::<Result<Vec<_>>>()?, configuration)
+}
+
+fn of_json<'a>(document: &str, parts: &[&str], configuration: &Configuration) -> Result<Value<'a>> {
+    let (mut texts, mut rest) = (Vec::new(), tokens(document).peekable());
+    while let Some(token) = rest.next() {
+        let part = match token.as_bytes()[0] {
+            b'"' if rest.peek() == Some(&":") => "key",
+            b'"' => "string",
+            b't' | b'f' => "boolean",
+            b'-' | b'0'..=b'9' => "numeric",
+            _ => continue,
+        };
+        if parts.contains(&part) || parts.contains(&"all") {
+            texts.push(serde_json::from_str(token).unwrap_or_else(|_| token.to_owned()));
+        }
+    }
+    shown(Vector::of_parts(texts, configuration))
 }
 
 type Scorer = fn(&Ranking, &Vector, &Query) -> std::result::Result<f64, TextError>;

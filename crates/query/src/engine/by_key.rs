@@ -186,7 +186,7 @@ impl QueryEngine {
 }
 
 /// Returns the key of a query without the constants of some slots. The PostgreSQL dialect describes
-/// the lengths of columns, which change without a schema version.
+/// the lengths of columns and the OID of their table, which change without a schema version.
 fn cache_key<T: Any>(
     template: &Template<'_>,
     slots: &[usize],
@@ -198,6 +198,7 @@ fn cache_key<T: Any>(
     if !scope.mode.is_postgresql() {
         return Some(key);
     }
+    let key = key.and(&scope.table_oids.source(table, scope).ok()?);
     let (view, table) = (scope.sources.view.as_ref(), Object::Dataset(table.key()));
     Some(key.and(&declared_types(view, &table).ok()?))
 }

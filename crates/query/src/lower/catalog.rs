@@ -167,16 +167,27 @@ impl<'a> SessionCatalog<'a> {
             false => Err(error),
         })?;
         let plan = date_order::apply_to_plan(plan, self.mode.style.date_order)?;
-        let result = root.columns().into_iter().map(|id| &columns[id]).map(|column| ResultColumn {
-            sql_type: column.sql_type.clone(),
-            declared_type: column
-                .catalog_type
-                .and_then(|it| it.declared_name())
-                .map(str::to_owned)
-                .or_else(|| column.sql_type.declared_name().filter(|_| self.mode.is_postgresql())),
-            has_size: column.has_size,
+        let result = root.columns().into_iter().map(|id| &columns[id]).map(|column| {
+            Ok(ResultColumn {
+                sql_type: column.sql_type.clone(),
+                declared_type: column
+                    .catalog_type
+                    .and_then(|it| it.declared_name())
+                    .map(str::to_owned)
+                    .or_else(|| {
+                        column.sql_type.declared_name().filter(|_| self.mode.is_postgresql())
+                    }),
+                has_size: column.has_size,
+                source: self.source_of(column)?,
+            })
         });
-        Ok(Lowered { result: result.collect(), ..plan.into() })
+        Ok(Lowered { result: result.collect::<PlanResult<_>>()?, ..plan.into() })
+    }
+
+    fn source_of(&self, column: &alluvium_sql::Column) -> PlanResult<Option<(i32, i16)>> {
+        let Some(source) = column.source else { return Ok(None) };
+        let table = self.scans[source.table].provider.downcast_ref::<DatasetTable>();
+        Ok(table.map(|it| it.source_of(source.position)).transpose()?.flatten())
     }
 
     fn open(&mut self, name: &[String]) -> PlanResult<Table> {

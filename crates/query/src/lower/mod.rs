@@ -89,7 +89,14 @@ pub(crate) fn columns_of(
 
 pub(crate) fn options(mode: &SqlMode, reading: Reading) -> Options {
     let (zone, rounds_floats) = (mode.zone.clone(), mode.style.extra_float_digits.is_some());
-    Options { reading, dialect: mode.dialect, zone, rounds_floats, is_view: false }
+    Options {
+        reading,
+        dialect: mode.dialect,
+        revision: mode.revision,
+        zone,
+        rounds_floats,
+        is_view: false,
+    }
 }
 
 /// Lowers the query of a statement, or with a [`Reading`] that of a view.

@@ -28,6 +28,8 @@ const TYPE_OID: &str = "alluvium.pg_type";
 const TYPE_KEYS: [&str; 2] = [TYPE_OID, DECLARED_TYPE];
 /// The metadata of a result column whose type has a size: PostgreSQL's type modifier.
 const TYPE_MODIFIER: &str = "alluvium.pg_typmod";
+/// The metadata of a result column that is a column of a table: the OID and the number.
+const SOURCE: &str = "alluvium.pg_source";
 /// The modifier of a text or decimal type includes the size of PostgreSQL's length header.
 pub(crate) const TYPMOD_OFFSET: i32 = 4;
 
@@ -38,6 +40,8 @@ pub(crate) struct ResultColumn {
     pub(crate) declared_type: Option<String>,
     /// Whether the size of its type was declared, and not computed.
     pub(super) has_size: bool,
+    /// The OID of the table that it is a column of, and its number there.
+    pub(super) source: Option<(i32, i16)>,
 }
 
 /// Returns the type modifier of a text of some length, a decimal or a vector.
@@ -88,6 +92,7 @@ impl ResultColumn {
         let has_size = self.has_size && !self.sql_type.is_unsized();
         let size = modifier(field.data_type(), length).filter(|_| has_size);
         marks.extend(size.map(|it| (TYPE_MODIFIER, it.to_string())));
+        marks.extend(self.source.map(|(table, number)| (SOURCE, format!("{table} {number}"))));
         for (key, value) in marks.into_iter().filter(|_| is_postgresql) {
             field.metadata_mut().insert(key.to_owned(), value);
         }
@@ -111,14 +116,17 @@ pub(crate) fn type_modifier(column: &Field) -> Option<i32> {
     column.metadata().get(TYPE_MODIFIER)?.parse().ok()
 }
 
+/// Returns the OID of the table that a result column comes from, and its number there.
+pub(crate) fn source(column: &Field) -> Option<(i32, i16)> {
+    let (table, number) = column.metadata().get(SOURCE)?.split_once(' ')?;
+    table.parse().ok().zip(number.parse().ok())
+}
+
 /// Returns the declared types that columns are marked with.
 pub(crate) fn declared_types(result: &Schema) -> BTreeMap<String, String> {
-    // Only the elements of an array of numerics have no size, which no table can declare.
-    let columns = result
+    result
         .fields()
         .iter()
-        .filter(|it| !(it.data_type().is_list() && SqlType::of_field(it).is_unsized()));
-    columns
         .filter_map(|it| Some((it.name().clone(), it.metadata().get(DECLARED_TYPE)?.clone())))
         .collect()
 }
@@ -173,7 +181,7 @@ pub(crate) fn with_output_names(schema: &SchemaRef) -> SchemaRef {
 
 /// Gives the columns of a result their names in the statement, and the marks of [`Lowered::described`].
 pub(crate) fn restored_schema(computed: &SchemaRef, planned: &Schema) -> SchemaRef {
-    const COPIED: [&str; 2] = [FORMAT_KEY, TYPE_MODIFIER];
+    const COPIED: [&str; 3] = [FORMAT_KEY, TYPE_MODIFIER, SOURCE];
     let mut schema = with_output_names(computed);
     let is_marked =
         |it: &Field| TYPE_KEYS.iter().chain(&COPIED).any(|key| it.metadata().contains_key(*key));

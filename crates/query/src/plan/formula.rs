@@ -111,8 +111,12 @@ pub(crate) fn compile(
     inputs: Schema,
     declared_types: &BTreeMap<String, String>,
 ) -> Result<Formula, Error> {
-    let (dialect, parsed) = check::condition(stored, columns, exact)?;
-    let mode = SqlMode { dialect, ..SqlMode::default() };
+    let (rules, mut parsed) = check::condition(stored, columns, exact)?;
+    alluvium_sql::postpone_rounding(
+        &mut parsed,
+        columns.first().and_then(|it| declared_types.get(it)),
+    );
+    let mode = SqlMode::from(rules);
     state.config_mut().set_extension(Arc::new(mode.clone()));
     let marked = with_declared_types(&alluvium_rows::to_arrow(&inputs), declared_types);
     let plain =

@@ -144,6 +144,7 @@ impl Planner {
         }
         let mut lookup =
             sql.cache_key(&scope.mode).filter(|_| scope.stats.locked().is_none()).and_then(|key| {
+                let key = if scope.describes_sources() { key + "\0sources" } else { key };
                 ResultLookup::of(&key, &scope.dependencies, scope.user.as_ref(), &scope.rights)
             });
         if let Some(answer) =

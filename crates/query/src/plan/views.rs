@@ -7,15 +7,16 @@ use std::sync::Arc;
 use datafusion::catalog::TableProvider;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
 
-use alluvium_sql::Reading;
+use alluvium_sql::{Reading, SqlType};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::QueryViewRecord;
-use alluvium_types::{DataType, DatasetName, LogIndex, QueryView, Rights};
+use alluvium_types::{DataType, DatasetName, Field, LogIndex, QueryView, Revision, Rights};
 
 use super::Planner;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::identity::referenced;
+use crate::lower::result::ResultColumn;
 use crate::lower::{self, Lowered};
 use crate::name_lookup::query_view;
 use crate::scope::{QueryScope, WithinView};
@@ -83,7 +84,7 @@ impl Planner {
         if current != record {
             return Box::pin(self.view_table((name, current), (scope, at), budget)).await;
         }
-        let Lowered { plan, result, .. } = match plan {
+        let Lowered { plan, mut result, .. } = match plan {
             Ok(lowered) => lowered,
             Err(Error::NotPermitted { .. } | Error::RoleRequired { .. }) => {
                 return Err(broken("its owner may no longer read what it reads".to_owned()));
@@ -106,6 +107,12 @@ impl Planner {
         let plan =
             inline(plan).and_then(|plan| LogicalPlanBuilder::from(plan).project(named)?.build());
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, budget.0))?;
+        if mode.revision == Revision::First {
+            result
+                .iter_mut()
+                .zip(&record.view.columns)
+                .for_each(|(own, it)| keep_first_type(own, it));
+        }
         let declared = record.view.columns.iter().zip(&result);
         let declared =
             declared.filter_map(|(it, own)| Some((it.name.clone(), own.declared_type.clone()?)));
@@ -175,6 +182,17 @@ impl Planner {
             return Ok(released);
         }
         planned.map_err(recovered)
+    }
+}
+
+/// Gives a column of a view the type that it has in the first revision of the PostgreSQL dialect.
+/// That knows no `varchar`, no `numeric` without a size, and only the format that it has stored.
+fn keep_first_type(own: &mut ResultColumn, stored: &Field) {
+    let is_text = own.sql_type.innermost().data_type().is_string();
+    let is_plain = matches!(stored.data_type, DataType::Utf8 | DataType::List(_));
+    if own.sql_type.is_unsized() || (is_text && is_plain) {
+        own.declared_type.take_if(|it| Some(&*it) == own.sql_type.declared_name().as_ref());
+        own.sql_type = SqlType::of(&own.sql_type.data_type());
     }
 }
 

@@ -72,6 +72,13 @@ pub(crate) struct DatasetTable {
 }
 
 impl DatasetTable {
+    /// Returns the OID of the table and the number of a column, if a result names its sources.
+    pub(crate) fn source_of(&self, position: usize) -> Result<Option<(i32, i16)>, Error> {
+        let is_stored = position < self.dataset.schema.fields.len();
+        let number = i16::try_from(position + 1).ok().filter(|_| is_stored);
+        Ok(self.scope.table_oids.source(&self.dataset, &self.scope)?.zip(number))
+    }
+
     pub(crate) fn new(dataset: DatasetAt, scope: Arc<QueryScope>) -> Self {
         let reference = scope.stats.note_dataset(dataset.key(), dataset.name());
         scope.stats.note_name(dataset.name(), dataset.at, scope.at);

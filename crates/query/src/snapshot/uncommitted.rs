@@ -151,7 +151,7 @@ impl Pending {
     /// If the metadata cannot be read.
     pub fn mode(&self, view: &dyn View) -> Result<SqlMode, Error> {
         let dialect = catalog::dialect(&Previewed::new(view, self.catalog.as_ref()))?;
-        Ok(SqlMode { dialect, zone: self.zone.clone(), style: self.style })
+        Ok(SqlMode::new(dialect, self.zone.clone(), self.style))
     }
 
     /// Returns changes under which a scan sees only unsealed rows.

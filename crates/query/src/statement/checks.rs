@@ -97,7 +97,7 @@ pub(super) fn stored(
     while let Expr::Nested(inner) = expr {
         expr = *inner;
     }
-    Ok(scope.mode.dialect.stored(&printed(&expr)))
+    Ok(scope.stored_mode()?.rules().stored(&printed(&expr)))
 }
 
 impl Planner {

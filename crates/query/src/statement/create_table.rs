@@ -292,8 +292,7 @@ pub(super) fn name_calls(query: &mut Query) {
 /// Returns whether the cluster can record a declared type. During an upgrade, a column does without.
 fn can_declare(declared: &str, scope: &QueryScope) -> Result<bool, Error> {
     let needed = alluvium_types::declared_type_format(declared);
-    Ok(needed <= IDENTITY_FORMAT
-        || needed <= alluvium_state_machine::catalog::format(scope.sources.view.as_ref())?)
+    Ok(needed <= IDENTITY_FORMAT || needed <= scope.usable_format()?)
 }
 
 /// Returns what a table records of a type that Arrow lacks.

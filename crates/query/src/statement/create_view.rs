@@ -167,12 +167,13 @@ impl Planner {
                 TableOrView::by_name(found.name(), scope.at, scope)?.map_or_else(missing, Ok)?;
             let declared = declared_types(&table.into_provider(scope.at, scope))?;
             let marked = with_declared_types(&with_marks(&base, &formats), &declared);
+            let mode = scope.stored_mode()?;
             let planned =
-                row_filter((&state, &scope.mode), &base, &marked, &predicate).map_err(recovered)?;
+                row_filter((&state, &mode), &base, &marked, &predicate).map_err(recovered)?;
             let columns: BTreeSet<String> =
                 planned.column_refs().into_iter().map(|column| column.name.clone()).collect();
             Ok::<_, Error>(RowFilter {
-                predicate: scope.mode.dialect.stored(&predicate),
+                predicate: mode.rules().stored(&predicate),
                 columns: columns.into_iter().collect(),
             })
         });

@@ -8,11 +8,11 @@ use crate::scope::QueryScope;
 use crate::sequences;
 use crate::sql::Statement;
 use alluvium_rows::cast::{DateOrder, cast, cast_in, holds_dates};
-use alluvium_sql::IN_DIALECT;
 use alluvium_sql::parser::Literal;
 use alluvium_sql::syntax::calls::{self, arguments, call};
 use alluvium_sql::syntax::printed;
-use alluvium_types::Dialect;
+use alluvium_sql::{DECLARED_TYPE, IN_DIALECT, postpone_rounding};
+use alluvium_types::{Dialect, Rules};
 use arrow::array::{ArrayRef, AsArray as _, StringArray};
 use arrow::datatypes::{DataType, Field};
 use arrow::error::ArrowError;
@@ -20,6 +20,7 @@ use datafusion::sql::sqlparser::ast::{CastKind, DataType as SqlType, TimezoneInf
 
 use datafusion::sql::sqlparser::ast::{Expr, Value, VisitorMut};
 
+use alluvium_state_machine::record::Properties;
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{DatasetKey, Object, Schema, SequenceDefault, SequenceId};
 
@@ -58,7 +59,8 @@ impl Defaults {
         if given.len() == schema.fields.len() {
             return Ok(found);
         }
-        let defaults = catalog::properties(view, &Object::Dataset(dataset))?.defaults;
+        let Properties { defaults, declared_types, .. } =
+            catalog::properties(view, &Object::Dataset(dataset))?;
         let mut items = Vec::new();
         let arrow = alluvium_rows::to_arrow(schema);
         for field in arrow.fields().iter().filter(|field| !given.contains(field.name())) {
@@ -67,7 +69,8 @@ impl Defaults {
                 found.sequences.push((field.name().clone(), sequence));
                 continue;
             }
-            let mut value = parsed(text, field, catalog::dialect(view)?)?;
+            let mut value =
+                parsed(text, field, declared_types.get(field.name()), catalog::dialect(view)?)?;
             found.has_call |= value.any_expr(|it| matches!(it, Expr::Function(_)));
             mark_single(&mut value, field);
             found.columns.push(field.name().clone());
@@ -131,17 +134,23 @@ impl Defaults {
 }
 
 /// Parses a stored default for a statement of a dialect. It keeps its own.
-fn parsed(stored: &str, column: &Field, current: Dialect) -> Result<Expr, Error> {
-    let (own, text) = Dialect::of_stored(stored);
+fn parsed(
+    stored: &str,
+    column: &Field,
+    declared: Option<&String>,
+    current: Dialect,
+) -> Result<Expr, Error> {
+    let (own, text) = Rules::of_stored(stored);
     let mut expr = parse_predicate(text)?.expr;
     rewrite_constant(&mut expr, holds_dates(column.data_type()), DateOrder::default());
     add_offset(&mut expr, column.data_type(), "UTC");
+    postpone_rounding(&mut expr, declared);
     Ok(in_dialect(expr, own, current))
 }
 
-/// Makes a stored expression keep its own dialect in a statement of the current one.
-pub(super) fn in_dialect(expr: Expr, own: Dialect, current: Dialect) -> Expr {
-    match own == current || matches!(expr, Expr::Value(_)) {
+/// Makes a stored expression keep its own rules in a statement of a dialect.
+pub(super) fn in_dialect(expr: Expr, own: Rules, current: Dialect) -> Expr {
+    match own == current.into() || matches!(expr, Expr::Value(_)) {
         true => expr,
         false => call(IN_DIALECT, vec![expr, calls::text(own.name())]),
     }
@@ -185,7 +194,7 @@ impl VisitorMut for ByReference<'_> {
 /// Returns what the keyword `DEFAULT` stands for in a column: NULL, unless it has another default.
 pub(super) fn value(stored: Option<&str>, column: &Field, mode: &SqlMode) -> Result<Expr, Error> {
     let Some(stored) = stored else { return Ok(Expr::value(Value::Null)) };
-    let mut value = parsed(stored, column, mode.dialect)?;
+    let mut value = parsed(stored, column, column.metadata().get(DECLARED_TYPE), mode.dialect)?;
     if mode.style == TextStyle::default() || matches!(value, Expr::Value(_)) {
         return Ok(value);
     }
@@ -193,7 +202,7 @@ pub(super) fn value(stored: Option<&str>, column: &Field, mode: &SqlMode) -> Res
         value = cast_to_dates(value, column.data_type());
     }
     // The marker also keeps the style of the session from what it encloses.
-    Ok(call(IN_DIALECT, vec![value, calls::text(mode.dialect.name())]))
+    Ok(call(IN_DIALECT, vec![value, calls::text(mode.rules().name())]))
 }
 
 /// Returns the text to store for the default of a column; none for NULL.
@@ -221,8 +230,9 @@ pub(super) fn stored(
     {
         return Ok(Some(SequenceDefault::new(sequence, None).stored()));
     }
+    let rules = scope.stored_mode()?.rules();
     let is_null = matches!(value, Expr::Value(literal) if literal.value == Value::Null);
-    Ok((!is_null).then(|| mode.dialect.stored(&printed(value))))
+    Ok((!is_null).then(|| rules.stored(&printed(value))))
 }
 
 /// Returns the text to store for a default whose column gets another type, if it has to change.
@@ -237,7 +247,7 @@ pub(super) fn retyped(
     if from == to || SequenceId::all_in(stored).next().is_some() {
         return Ok(None);
     }
-    let (dialect, text) = Dialect::of_stored(stored);
+    let (rules, text) = Rules::of_stored(stored);
     let old = parse_predicate(text)?.expr;
     let mut value = old.clone();
     let order = scope.mode.style.date_order;
@@ -264,7 +274,7 @@ pub(super) fn retyped(
         (None, Some(zone)) => add_offset(&mut value, to, zone),
         (None, None) => {}
     }
-    Ok((value != old).then(|| dialect.stored(&printed(&value))))
+    Ok((value != old).then(|| rules.stored(&printed(&value))))
 }
 
 /// Returns the SQL type of a column whose literals can mean something else in another type.

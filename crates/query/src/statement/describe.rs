@@ -52,6 +52,12 @@ impl Described {
         lower::result::type_modifier(column)
     }
 
+    /// Returns the OID of the table that a result column comes from, and its number there.
+    #[must_use]
+    pub fn source(column: &Field) -> Option<(i32, i16)> {
+        lower::result::source(column)
+    }
+
     /// Returns whether a result column is a `numeric` without a size, or an array of them. Its text
     /// has no trailing zeros.
     #[must_use]

@@ -68,14 +68,14 @@ impl Planner {
         if is_temporary {
             query.walk_all(&mut by_reference(sources.values_mut(), scope)?);
         }
+        let mode = scope.stored_mode()?;
         let (query, sources) =
-            (stored_query(&scope.mode, &printed(query)), sources.into_values().collect());
+            (stored_query(&mode, &printed(query)), sources.into_values().collect());
         let mut view = QueryView { query, columns: Vec::new(), sources, owner: None };
         let mut lowered =
             self.plan_definition((&view, Reading::AsWritten), scope, memory_bytes).await?;
         if !lowered.stars.is_empty() {
-            view.query =
-                stored_query(&scope.mode, &ExpandStars(&lowered.stars).apply(&view.query)?);
+            view.query = stored_query(&mode, &ExpandStars(&lowered.stars).apply(&view.query)?);
             lowered = self.plan_definition((&view, Reading::Stored), scope, memory_bytes).await?;
         }
         let used = &lowered.referenced | &calls.columns;

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use datafusion::sql::sqlparser::ast::{Expr, Ident, TableAlias, TableFactor, VisitorMut};
 
 use alluvium_state_machine::catalog;
-use alluvium_types::{DatasetName, Dialect, ViewSource};
+use alluvium_types::{DatasetName, Rules, ViewSource};
 
 use super::spelled;
 use crate::error::Error;
@@ -47,13 +47,13 @@ pub(super) fn view_texts(
     for name in catalog::dependents(view, &table.record.name)? {
         let filter = catalog::view_named(view, &name)?.and_then(|record| record.definition.filter);
         if let Some(filter) = filter.filter(|it| it.columns.iter().any(|it| it == column)) {
-            let (dialect, text) = Dialect::of_stored(&filter.predicate);
+            let (rules, text) = Rules::of_stored(&filter.predicate);
             let mut condition = parse_predicate(text)?.expr;
             condition.walk_all(&mut Columns(|word: &Ident| {
                 let is_meant = spelled(&table.arrow, word).is_ok_and(|it| it == column);
                 Ok::<_, Error>(if is_meant { exact(to) } else { word.clone() })
             }));
-            texts.push((name, dialect.stored(&printed(&condition))));
+            texts.push((name, rules.stored(&printed(&condition))));
         } else if let Some(record) = catalog::query_view(view, &name)? {
             let mut sources = record.view.sources;
             sources

@@ -207,6 +207,7 @@ impl Planner {
                 if has_subquery(&value) {
                     return Err(invalid("USING cannot have a subquery"));
                 }
+                alluvium_sql::postpone_rounding(&mut value, declared.as_ref());
                 mark_single(&mut value, &new);
                 values.push((column.clone(), value));
             }

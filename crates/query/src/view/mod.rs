@@ -8,7 +8,7 @@ use crate::condition::{with_declared_types, with_marks};
 use crate::lower::{columns_of, result::declared_types};
 use crate::mode::SqlMode;
 use crate::sql::Statement;
-use alluvium_types::Dialect;
+use alluvium_types::Rules;
 use std::fmt;
 use std::sync::Arc;
 
@@ -201,8 +201,8 @@ impl ViewAt {
             fields.push(shown(column, below.field_with_name(&column.source)?));
         }
         if let Some(filter) = &mut record.definition.filter {
-            let (dialect, own) = Dialect::of_stored(&filter.predicate);
-            filter.predicate = dialect.stored(&format!("{always} OR ({own}\n)"));
+            let (rules, own) = Rules::of_stored(&filter.predicate);
+            filter.predicate = rules.stored(&format!("{always} OR ({own}\n)"));
             filter.columns.extend(names());
         }
         let arrow = Arc::new(ArrowSchema::new(fields));
@@ -394,8 +394,8 @@ impl ViewTable {
                 let planner = state.as_any().downcast_ref::<SessionState>();
                 let planner = planner.expect("queries are planned by DataFusion's own session");
                 // The settings of a reader must not decide which rows they see.
-                let (dialect, text) = Dialect::of_stored(&filter.predicate);
-                let mode = SqlMode { dialect, ..SqlMode::default() };
+                let (rules, text) = Rules::of_stored(&filter.predicate);
+                let mode = SqlMode::from(rules);
                 let planner = settings::in_mode(planner, &mode);
                 let planner: &SessionState = &planner;
                 let formats = |column: &str| stored_format(self.base.as_ref(), column);

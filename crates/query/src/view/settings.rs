@@ -1,6 +1,6 @@
 //! The session settings under which the query of a view is evaluated (ADR 0090).
 //!
-//! A view keeps the dialect and the time zone of its creation, in comments before its stored text.
+//! A view keeps the rules and the time zone of its creation, in comments before its stored text.
 //! All other settings have their defaults.
 
 use std::borrow::Cow;
@@ -14,7 +14,7 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Distinct, Expr, ExprSchemable as _, LogicalPlan};
 
-use alluvium_types::Dialect;
+use alluvium_types::Rules;
 
 use super::query::QueryViewTable;
 use crate::mode::{SqlMode, zone_named_by};
@@ -22,13 +22,13 @@ use crate::semantics::compared_time;
 
 /// Returns the text to store for the query of a view.
 pub(crate) fn stored_query(mode: &SqlMode, sql: &str) -> String {
-    mode.dialect.stored_query(mode.zone.as_deref(), sql)
+    mode.rules().stored_query(mode.zone.as_deref(), sql)
 }
 
 /// Returns the mode and the SQL of a stored query.
 pub(crate) fn of_stored_query(text: &str) -> (SqlMode, &str) {
-    let (dialect, zone, sql) = Dialect::of_stored_query(text);
-    (SqlMode { dialect, zone: zone.map(Into::into), ..SqlMode::default() }, sql)
+    let (rules, zone, sql) = Rules::of_stored_query(text);
+    (SqlMode { zone: zone.map(Into::into), ..rules.into() }, sql)
 }
 
 /// Makes a session plan and optimize in a mode.

@@ -92,8 +92,8 @@ pub fn loss(values: &dyn Array, places: i8) -> Loss {
     };
     let places = usize::try_from(places).unwrap_or(0);
     let of_text = |text: &str| {
-        let plain =
-            (places < text.len() || text.contains(['e', 'E'])).then(|| plain_decimal(text))??;
+        let plain = (places < text.len() || text.contains(['e', 'E']))
+            .then(|| plain_decimal(&text.replace('_', "")))??;
         let (whole, fraction) = without_padding(&plain).split_once('.')?;
         let (kept, rest) = fraction.split_at_checked(places).filter(|it| !it.1.is_empty())?;
         let is_zero = [whole, kept].concat().trim_matches(['-', '0']).is_empty() && rest < "5";
@@ -121,13 +121,45 @@ fn significant_digits(floats: &dyn Array) -> Result<StringArray, ArrowError> {
     Ok(texts.map(|value| value.map(|value| format!("{value:.fraction_digits$e}"))).collect())
 }
 
+/// Returns the decimal digits of a number that has underscores between its digits, or a prefix such
+/// as `0x`.
+fn ungrouped(text: &str) -> Option<String> {
+    let text = text.trim_ascii();
+    let (sign, unsigned) = text.split_at(usize::from(text.starts_with(['+', '-'])));
+    let (radix, digits) = match unsigned.as_bytes() {
+        [b'0', b'b' | b'B', ..] => (2, &unsigned[2..]),
+        [b'0', b'o' | b'O', ..] => (8, &unsigned[2..]),
+        [b'0', b'x' | b'X', ..] => (16, &unsigned[2..]),
+        _ => (10, unsigned),
+    };
+    let is_digit = |it: char| it.is_digit(radix);
+    let separates = |(at, _)| {
+        (digits[..at].ends_with(is_digit) || (at == 0 && radix != 10))
+            && digits[at + 1..].starts_with(is_digit)
+    };
+    let plain = digits.match_indices('_').all(separates).then(|| digits.replace('_', ""))?;
+    match radix {
+        10 => Some(format!("{sign}{plain}")),
+        _ if plain.starts_with('+') => None,
+        _ => Some(format!("{sign}{}", u128::from_str_radix(&plain, radix).ok()?)),
+    }
+}
+
+pub(super) fn text_to_integer(texts: &StringArray, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    strict(&super::trimmed(texts), to).or_else(|_| {
+        let plain = |text: &str| ungrouped(text).unwrap_or_else(|| text.to_owned());
+        strict(&texts.iter().map(|text| text.map(plain)).collect::<StringArray>(), to)
+    })
+}
+
 /// Rounds half away from zero.
 pub(super) fn text_to_decimal(texts: &StringArray, to: &DataType) -> Result<ArrayRef, ArrowError> {
     let places = usize::try_from(scale_of(to)).unwrap_or(0);
     let plain = |text: &str| {
         let invalid =
             || ArrowError::CastError(format!("'{text}' is not a valid {}", type_name(to)));
-        let mut plain = plain_decimal(text).ok_or_else(invalid)?;
+        let plain = plain_decimal(text).or_else(|| plain_decimal(&ungrouped(text)?));
+        let mut plain = plain.ok_or_else(invalid)?;
         // One more digit decides the rounding, and Arrow cannot read hundreds.
         if let Some(point) = plain.find('.') {
             plain.truncate(point + places + 2);

@@ -1,6 +1,6 @@
 //! Calls of functions, aggregates and window functions.
 
-use alluvium_types::Dialect;
+use alluvium_types::Rules;
 use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, TimeUnit};
 use sqlparser::ast::{self, BinaryOperator, FunctionArg, FunctionArgExpr, FunctionArgumentClause};
@@ -100,9 +100,9 @@ impl Binder<'_> {
         let written = Written::of(function)?;
         let name = written.call.name.clone();
         if let (super::IN_DIALECT, [_, named]) = (name.as_str(), written.args)
-            && let Some(dialect) = Dialect::named(named.to_string().trim_matches('\''))
+            && let Some(rules) = Rules::named(named.to_string().trim_matches('\''))
         {
-            return self.in_dialect(dialect, |binder| binder.written_call(function, written));
+            return self.in_dialect(rules, |binder| binder.written_call(function, written));
         }
         if let Some(action) = self.merge_action_for(&name, written.args) {
             return Ok(action);

@@ -205,7 +205,7 @@ impl Binder<'_> {
         }
         let (id, catalog_type) = (self.columns.hidden(name), self.catalog_type(&value));
         self.columns[id].catalog_type = catalog_type;
-        self.columns[id].has_size = self.has_size(&value);
+        self.describe_as(id, &value);
         (id, if catalog_type == Some(CatalogType::Vector) { vector_text(value) } else { value })
     }
 }

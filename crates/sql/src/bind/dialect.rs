@@ -1,14 +1,14 @@
 //! The literals, types and calls that the PostgreSQL dialect binds differently (ADR 0067).
 
 use alluvium_rows::cast::plain_decimal;
-use alluvium_types::Dialect;
+use alluvium_types::{Dialect, Revision, Rules};
 use arrow::datatypes::{DataType, Field, TimeUnit};
 
 use super::Binder;
 use crate::expr::{Expr, Kind, Literal};
 use crate::sql_type::SqlType;
 
-/// `in_dialect(x, 'name')` is `x` in another dialect than its statement's, as a default may be.
+/// `in_dialect(x, 'name')` is `x` under other [`Rules`] than its statement's, as a default may be.
 pub const IN_DIALECT: &str = "in_dialect";
 
 /// Names the field of the cast that gives a series its type.
@@ -54,14 +54,16 @@ impl Binder<'_> {
         self.options.dialect == Dialect::Postgresql
     }
 
-    pub(super) fn in_dialect<T>(
-        &mut self,
-        dialect: Dialect,
-        bind: impl FnOnce(&mut Self) -> T,
-    ) -> T {
-        let outer = std::mem::replace(&mut self.options.dialect, dialect);
+    /// Returns whether the rules that the PostgreSQL dialect got in its second revision apply.
+    pub(super) fn is_revised(&self) -> bool {
+        self.is_postgresql() && Revision::Second <= self.options.revision
+    }
+
+    pub(super) fn in_dialect<T>(&mut self, rules: Rules, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = (self.options.dialect, self.options.revision);
+        (self.options.dialect, self.options.revision) = (rules.dialect, rules.revision);
         let bound = bind(self);
-        self.options.dialect = outer;
+        (self.options.dialect, self.options.revision) = outer;
         bound
     }
 

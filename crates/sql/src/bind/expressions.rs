@@ -270,8 +270,7 @@ impl Binder<'_> {
             let escape = escape.map_or(Ok(Expr::text("\\")), |it| {
                 literals::value(&it.value, self.options.dialect)
             })?;
-            let function =
-                if self.is_postgresql() { "similar_to_escape" } else { "similar_to_regex" };
+            let function = if self.is_revised() { "similar_to_escape" } else { "similar_to_regex" };
             args[1] = Expr::call(function, [args[1].take(), escape]);
         }
         Ok(Kind::Binary(BinaryOperator::PGRegexMatch).of(args))

@@ -159,6 +159,10 @@ impl Binder<'_> {
 
     pub(super) fn scan(&mut self, table: &Table) -> Source {
         let columns = self.table_columns(&table.schema, table.types.iter().cloned());
+        for (position, id) in columns.iter().enumerate() {
+            self.columns[*id].source =
+                Some(crate::columns::ColumnSource { table: table.id, position });
+        }
         let mut scope = Scope::of_table(Vec::new(), columns.clone());
         scope.tables[0]
             .key

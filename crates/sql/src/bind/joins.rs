@@ -184,7 +184,7 @@ impl Binder<'_> {
         for (nth, pair) in pairs.iter().enumerate() {
             let mut merged = pair[usize::from(join.is_swapped)];
             let [one, other] = pair.map(|id| self.columns[id].sql_type.data_type());
-            let is_mixed = self.is_postgresql()
+            let is_mixed = self.is_revised()
                 && ((one.is_numeric() && other.is_numeric())
                     || (one.is_temporal() && other.is_temporal()))
                 && Type::of(&one, None) != Type::of(&other, None);
@@ -195,7 +195,7 @@ impl Binder<'_> {
                 merged = self.columns.like(merged);
                 self.columns[merged].sql_type = self.type_of(&value);
                 self.columns[merged].qualifier.clear();
-                self.columns[merged].has_size = false;
+                self.columns[merged].merge();
                 computed.push((merged, value));
             }
             scope.columns.retain(|id| !pair.contains(id));

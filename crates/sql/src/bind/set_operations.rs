@@ -1,7 +1,7 @@
 //! `UNION`, `INTERSECT`, `EXCEPT` and `VALUES`.
 
 use crate::expr::Literal;
-use alluvium_types::Dialect;
+use alluvium_types::{Dialect, Rules};
 use sqlparser::ast::{self, SetOperator, SetQuantifier};
 
 use super::Binder;
@@ -60,6 +60,11 @@ impl Binder<'_> {
         if sides[0].items.len() != sides[1].items.len() {
             return invalid(format!("each {op} query must have the same number of columns"));
         }
+        if sides[0].items.is_empty() {
+            // Rows without columns are all equal.
+            sides.iter_mut().for_each(|it| it.items.push(Item::named("row", Expr::TRUE)));
+            return Ok(Output { items: Vec::new(), ..self.set_operation(op, quantifier, sides)? });
+        }
         let [mut left, mut right] = sides;
         for (one, other) in left.items.iter_mut().zip(&mut right.items) {
             self.unify_text_search(vec![&mut one.expr, &mut other.expr]);
@@ -72,7 +77,7 @@ impl Binder<'_> {
             let other = self.columns[second].catalog_type;
             let first = &mut self.columns[first];
             first.catalog_type.take_if(|own| Some(*own) != other);
-            first.has_size = false;
+            first.merge();
             if let Some(common) = types.next() {
                 first.sql_type = common;
             }
@@ -113,8 +118,10 @@ impl Binder<'_> {
             if rows.iter().any(|row| is_long(&row[nth])) {
                 for (row, written) in rows.iter_mut().zip(written) {
                     if let Kind::Literal(Literal::Double(_)) = row[nth].kind {
-                        row[nth] =
-                            self.in_dialect(Dialect::Postgresql, |it| it.expr(&written[nth]))?;
+                        row[nth] = self.in_dialect(
+                            Rules { dialect: Dialect::Postgresql, revision: self.options.revision },
+                            |it| it.expr(&written[nth]),
+                        )?;
                     }
                 }
             }

@@ -33,7 +33,8 @@ pub(super) fn of_field(field: &Field) -> Option<CatalogType> {
 
 pub(super) fn of_result(function: &str) -> Option<CatalogType> {
     match function {
-        "setweight" | "strip" | "to_tsvector" | "tsvector_concat" | "tsvectorin" => Some(TsVector),
+        "setweight" | "strip" | "tsvector_concat" | "tsvectorin" => Some(TsVector),
+        _ if function.ends_with("to_tsvector") => Some(TsVector),
         _ if function.starts_with("tsquery") || function.ends_with("to_tsquery") => Some(TsQuery),
         _ => None,
     }

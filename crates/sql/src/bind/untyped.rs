@@ -111,7 +111,7 @@ impl Binder<'_> {
                 Kind::Literal(Literal::Decimal { .. } | Literal::Int(_) | Literal::Null)
             )
         };
-        if self.is_postgresql()
+        if self.is_revised()
             && 1 < list.len()
             && list.iter().all(is_number)
             && self.type_of(value) == SqlType::Plain(DataType::Float32)

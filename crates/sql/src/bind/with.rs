@@ -180,7 +180,7 @@ impl Binder<'_> {
             .zip(&step.items)
             .for_each(|(own, next)| self.widen_for_step(&mut own.expr, &next.expr));
         let terms = [self.projected(first), step_rows];
-        terms[0].columns().into_iter().for_each(|id| self.columns[id].has_size = false);
+        terms[0].columns().into_iter().for_each(|id| self.columns[id].merge());
         Ok(self
             .output_of(Op::Recursive { id, is_all: quantifier == SetQuantifier::All }.over(terms)))
     }

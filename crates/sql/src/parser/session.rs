@@ -301,7 +301,12 @@ fn of_set(set: Set) -> Result<Control, Error> {
             let is_local = scope == Some(ContextModifier::Local);
             let name = variable.to_string().to_lowercase();
             let is_default = matches!(values.as_slice(), [only] if is_keyword(only, "default"));
-            let values = values.iter().map(value).collect::<Result<Vec<_>, _>>()?;
+            // The server's own settings read their words in any case.
+            let folded = |it: &Expr| match it {
+                Expr::Identifier(word) if name.contains('.') => Ok(normalized(word)),
+                other => value(other),
+            };
+            let values = values.iter().map(folded).collect::<Result<Vec<_>, _>>()?;
             Ok(Control::Set { name, value: (!is_default).then(|| values.join(", ")), is_local })
         }
         Set::SetTimeZone { value: zone, local: is_local } => {

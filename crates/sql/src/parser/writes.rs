@@ -38,10 +38,10 @@ fn overriding(mut words: Cursor<'_>) -> Option<Edit> {
     })
 }
 
-/// Moves the subscript of each target of `SET` behind its `=`: see [`ELEMENT`].
+/// Moves the subscripts of each target of `SET` behind its `=`: see [`ELEMENT`].
 fn assigned_elements(words: &Cursor<'_>) -> Vec<Edit> {
     let token = |at: usize| words.tokens.get(at).map(|it| &it.token);
-    let (mut edits, mut depth, mut list_depth, mut subscript) = (Vec::new(), 0, None, None);
+    let (mut edits, mut depth, mut list_depth, mut pending) = (Vec::new(), 0, None, Vec::new());
     let mut is_update = words.is(0, "UPDATE");
     for at in 2..words.tokens.len() {
         let own = &words.tokens[at].token;
@@ -49,15 +49,19 @@ fn assigned_elements(words: &Cursor<'_>) -> Vec<Edit> {
             && list_depth == Some(depth)
             && (words.is(at - 2, "SET") || token(at - 2) == Some(&Token::Comma))
         {
-            subscript = Some(at);
+            pending = vec![(at, 1, vec![Token::Eq, Token::make_keyword(ELEMENT), Token::LParen])];
         }
         depth += i32::from(matches!(own, Token::LParen | Token::LBracket));
         depth -= i32::from(matches!(own, Token::RParen | Token::RBracket));
-        if let Some(start) = subscript.take_if(|_| list_depth == Some(depth))
-            && token(at + 1) == Some(&Token::Eq)
-        {
-            edits.push((start, 1, vec![Token::Eq, Token::make_keyword(ELEMENT), Token::LParen]));
-            edits.push((at, 2, vec![Token::RParen, Token::make_keyword("OR")]));
+        if list_depth == Some(depth) && !pending.is_empty() {
+            match token(at + 1) {
+                Some(Token::LBracket) => pending.push((at, 2, vec![Token::Comma])),
+                Some(Token::Eq) => {
+                    edits.append(&mut pending);
+                    edits.push((at, 2, vec![Token::RParen, Token::make_keyword("OR")]));
+                }
+                _ => pending.clear(),
+            }
         }
         let ends = words.which(at, &["FROM", "RETURNING", "WHERE"]).is_some()
             && !words.is(at - 1, "DISTINCT");

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{Expr, Ident, VisitorMut};
 
-use alluvium_types::Dialect;
+use alluvium_types::Rules;
 
 use super::walk::WalkMut as _;
 use super::{printed, quoted_if_needed};
@@ -37,19 +37,19 @@ pub fn numbered(position: usize) -> Ident {
     Ident::with_quote('"', format!("${}", position + 1))
 }
 
-/// Returns the dialect of a stored condition, and the condition with the names of its columns.
+/// Returns the rules of a stored condition, and the condition with the names of its columns.
 pub fn condition(
     stored: &str,
     columns: &[String],
     spell: fn(&str) -> Ident,
-) -> Result<(Dialect, Expr), Error> {
-    let (dialect, text) = Dialect::of_stored(stored);
+) -> Result<(Rules, Expr), Error> {
+    let (rules, text) = Rules::of_stored(stored);
     let mut expr = parse_predicate(text)?.expr;
     expr.walk_all(&mut Columns(|name: &Ident| {
         let position = (0..columns.len()).find(|it| numbered(*it).value == name.value);
         Ok::<_, Error>(position.map_or_else(|| name.clone(), |it| spell(&columns[it])))
     }));
-    Ok((dialect, expr))
+    Ok((rules, expr))
 }
 
 /// Returns stored SQL as the catalog shows it.

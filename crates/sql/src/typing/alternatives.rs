@@ -169,7 +169,7 @@ impl Types<'_> {
         }
         let is_real = |it: &Value| it.data_type() == DataType::Float32;
         let mut floats = values.iter().filter(|it| it.own.is(DataType::is_floating));
-        if self.is_postgresql() && floats.next().is_some_and(is_real) && floats.all(is_real) {
+        if self.is_revised() && floats.next().is_some_and(is_real) && floats.all(is_real) {
             let decimals = values.iter_mut().filter(|it| it.class() == Class::Decimal);
             decimals.for_each(|it| it.cast_to(&DataType::Float32));
         }
@@ -236,14 +236,16 @@ impl Types<'_> {
 
     /// Types `coalesce` or another function that returns one of its arguments.
     pub(super) fn choice(&self, call: Call, mut args: Vec<Value>) -> Value {
-        let is_nullif = self.is_postgresql() && call.name == "nullif";
+        let is_nullif = self.is_revised() && call.name == "nullif";
         // It has the type that its comparison gives the first argument.
-        if let [first, second] = args.as_mut_slice()
-            && is_nullif
-            && first.own.is(|it| it.is_integer() || it.is_decimal())
-            && second.data_type() == DataType::Float32
-        {
-            first.cast_to(&DataType::Float64);
+        if let ([first, second], true) = (args.as_mut_slice(), is_nullif) {
+            let is_exact = |it: &Value| it.own.is(|it| it.is_integer() || it.is_decimal());
+            // A real is compared with an exact number as a double.
+            if second.data_type() == DataType::Float32 && is_exact(first) {
+                first.cast_to(&DataType::Float64);
+            } else if first.data_type() == DataType::Float32 && is_exact(second) {
+                second.cast_to(&DataType::Float64);
+            }
         }
         let first = args[0].own.clone();
         let (mut own, mut is_double) = self.unify(&mut args);

@@ -232,7 +232,7 @@ impl Types<'_> {
                 return self.call_of(&function, std::mem::take(args)).map(Some);
             }
             ("to_timestamp", [seconds])
-                if self.is_postgresql()
+                if self.is_revised()
                     && (seconds.own.is(DataType::is_numeric) || seconds.decimal().is_some()) =>
             {
                 return Ok(Some(super::times::since_epoch(seconds.take())));
@@ -243,12 +243,13 @@ impl Types<'_> {
                     false => Ok(super::series::local_series(all)),
                 };
             }
+            ("trim_scale", [value]) => return self.without_scale(value.take()).map(Some),
             ("array_sort", all) if self.sorts_as_postgresql(all) => {
                 return self.call_of("array_sorted", std::mem::take(args)).map(Some);
             }
             ("array_append" | "array_position" | "array_positions", [array, value])
             | ("array_prepend", [value, array])
-                if self.is_postgresql()
+                if self.is_revised()
                     && matches!(value.class(), Class::Decimal | Class::Float)
                     && array.own.element().is(DataType::is_integer) =>
             {

@@ -3,16 +3,16 @@
 use std::ops::RangeInclusive;
 
 use alluvium_functions::Type;
-use arrow::datatypes::{DataType, FieldRef, TimeUnit};
+use arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
 
 use super::printing::has_other_text;
 use super::value::{Class, Value, cast_field};
 use super::zones::{is_local, zone_named_by};
 use super::{Types, library, times, vectors};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, unsupported};
 use crate::expr::{Internal, Kind, Literal};
 use crate::sql_type::{SqlType, any_vector, is_vector};
-use crate::types::UNSIZED_NUMERIC;
+use crate::types::{NUMERIC_SCALE, UNSIZED_NUMERIC};
 
 /// The numbers that look like `YYYYMMDD`. As counts of days they are beyond the year 29000.
 const WRITTEN_DATES: RangeInclusive<i64> = 10_000_101..=99_991_231;
@@ -69,11 +69,25 @@ impl Types<'_> {
         }
         let own = SqlType::character(field.name()).unwrap_or_else(|| SqlType::of(&to));
         let to = cast_field(&value.data_type(), field.as_ref().clone().with_data_type(to));
-        let mut result = Value::of(Kind::Cast { to, is_try }, [value], own.unsized_if(is_unsized));
+        let mut result = Value::of(
+            Kind::Cast { to, is_try },
+            [value],
+            own.unsized_if(is_unsized && self.is_revised()),
+        );
         if !is_try {
             times::widen_literal(&mut result);
         }
         Ok(result)
+    }
+
+    /// Types `trim_scale`: a `numeric` without a size is printed without its trailing zeros.
+    pub(super) fn without_scale(&self, value: Value) -> Result<Value> {
+        if !self.is_revised() {
+            return unsupported("trim_scale outside the postgresql dialect");
+        }
+        let to = Field::new(UNSIZED_NUMERIC, DataType::Decimal128(38, NUMERIC_SCALE), true);
+        let number = self.cast(value, &to.into(), false)?;
+        Ok(Value { own: number.own.unsized_if(true), ..number })
     }
 
     fn prepare(&self, value: &mut Value, to: &DataType) -> Result<()> {

@@ -59,7 +59,7 @@ impl Types<'_> {
     /// Gives the constants beside an array of `uuid` or `jsonb` that format. A string is an element
     /// if `has_elements`, and otherwise an array.
     pub(super) fn read_beside_array(&self, values: &mut [Value], has_elements: bool) {
-        let mut arrays = values.iter().filter(|it| it.own.depth() == 1 && self.is_postgresql());
+        let mut arrays = values.iter().filter(|it| it.own.depth() == 1 && self.is_revised());
         let format = arrays.find_map(|it| it.own.innermost().format());
         let Some(to) = format.filter(|it| *it != TextFormat::Json) else { return };
         for value in values.iter_mut().filter(|it| it.own.innermost().format().is_none()) {

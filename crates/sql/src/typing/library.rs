@@ -143,7 +143,7 @@ impl Types<'_> {
         let [array, order @ ..] = args else { return false };
         let is_word = |it: &Value| it.string().is_some_and(|it| it.to_lowercase().ends_with("sc"));
         let is_boolean = |it: &Value| it.own == SqlType::BOOLEAN;
-        order.first().map_or(self.is_postgresql(), |it| {
+        order.first().map_or(self.is_revised(), |it| {
             is_boolean(it) || (self.is_postgresql() && !is_word(it))
         }) && 0 < array.own.depth()
             && !array.own.innermost().is_document()
@@ -185,8 +185,7 @@ impl Types<'_> {
                 && !(self.is_postgresql() && own.is_temporal())
         };
         let to = other.filter(holds_result).unwrap_or(own);
-        let is_unsized =
-            self.is_postgresql() && matches!(name, "numeric_series" | "random_between");
+        let is_unsized = self.is_revised() && matches!(name, "numeric_series" | "random_between");
         let strftime =
             (by == Choice::ByFormat).then(|| self.with_strftime(call, args)).transpose()?;
         let mut call = Call { arguments: vec![None; args.len()], ..call.clone() };

@@ -216,7 +216,7 @@ impl Types<'_> {
         let mut args = Vec::from(sides);
         args.iter_mut().for_each(|it| it.read_as(&DataType::Float64));
         let call = crate::Call::named("power", 2);
-        let exact = self.is_postgresql().then(|| self.mathematical(&call, &mut args));
+        let exact = self.is_revised().then(|| self.mathematical(&call, &mut args));
         exact.flatten().unwrap_or_else(|| {
             Value::internal(Internal::FloatFunction("power"), args, DataType::Float64)
         })
@@ -250,7 +250,7 @@ impl Types<'_> {
 
     fn array_concatenation(&self, mut sides: [Value; 2]) -> Value {
         let deeper = usize::from(sides[0].own.depth() < sides[1].own.depth());
-        if self.is_postgresql() && sides[1 - deeper].expr == Expr::NULL {
+        if self.is_revised() && sides[1 - deeper].expr == Expr::NULL {
             return sides[deeper].take();
         }
         let (array, other) = (&sides[deeper].own, &sides[1 - deeper].own);

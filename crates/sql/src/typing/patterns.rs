@@ -31,8 +31,8 @@ impl Types<'_> {
         let translated = sides[1].string().and_then(linear_pattern);
         let is_typed =
             is_text(&sides[1]) && (is_text(&sides[0]) || sides[0].own == SqlType::Unknown);
-        if !self.is_postgresql() || translated.is_some() || !is_typed {
-            if let Some(pattern) = translated.filter(|_| self.is_postgresql()) {
+        if !self.is_revised() || translated.is_some() || !is_typed {
+            if let Some(pattern) = translated.filter(|_| self.is_revised()) {
                 sides[1] = Value::text(pattern);
             }
             return Ok(Value::of(Kind::Binary(op.clone()), sides, SqlType::BOOLEAN));
@@ -47,7 +47,7 @@ impl Types<'_> {
     /// Marks the pattern among the arguments of a function, which is the second.
     pub(super) fn mark_pattern(&self, call: &Call, args: &mut Vec<Value>) -> Result<()> {
         let takes_pattern = call.name.starts_with("regexp_") || call.name == "substr";
-        if !self.is_postgresql() || !takes_pattern || !args.get(1).is_some_and(is_text) {
+        if !self.is_revised() || !takes_pattern || !args.get(1).is_some_and(is_text) {
             return Ok(());
         }
         let is_positional = call.arguments.iter().all(Option::is_none);

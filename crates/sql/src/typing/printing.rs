@@ -92,7 +92,7 @@ impl Types<'_> {
             ("concat" | "concat_ws" | "format", all) => {
                 for arg in all {
                     self.print(arg, is_printed_element)?;
-                    if self.is_postgresql() && 0 < arg.own.depth() {
+                    if self.is_revised() && 0 < arg.own.depth() {
                         *arg = self.cast(
                             arg.take(),
                             &Field::new("", DataType::Utf8, true).into(),

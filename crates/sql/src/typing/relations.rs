@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use std::sync::Arc;
+
 use alluvium_rows::formatted::canonical_text;
+use alluvium_types::Revision;
 use arrow::datatypes::{DataType, Field};
 
 use super::alternatives::read_as_numbers;
@@ -228,7 +231,15 @@ impl Coercion<'_> {
 
     fn values(&mut self, columns: &[ColumnId], rows: &mut [Vec<Expr>]) -> Result<()> {
         for (nth, id) in columns.iter().enumerate() {
-            let cells = rows.iter_mut().map(|row| self.value(row[nth].take()));
+            let cells = rows.iter_mut().map(|row| {
+                // In the first revision, a `numeric` in `VALUES` has the size of a column.
+                if let (Kind::Cast { to, .. }, Revision::First) =
+                    (&mut row[nth].kind, self.options.revision)
+                {
+                    Arc::make_mut(to).set_name("");
+                }
+                self.value(row[nth].take())
+            });
             let mut cells = cells.collect::<Result<Vec<_>>>()?;
             read_as_numbers(&mut cells);
             if self.types().is_postgresql() {
@@ -240,7 +251,9 @@ impl Coercion<'_> {
                     numbers::cast_exactly(std::slice::from_mut(cell), &to);
                 }
             }
-            let common = self.types().unify_column(&mut cells);
+            // Every revision takes a `real` for the numbers beside one here.
+            let common =
+                Types { revision: Revision::Second, ..self.types() }.unify_column(&mut cells);
             // Text beside a number is read as one.
             let number = cells.iter().map(|it| &it.own).find(|it| it.is(DataType::is_numeric));
             self.columns[*id].sql_type =
@@ -295,7 +308,7 @@ impl Coercion<'_> {
 
     /// Returns the pairs of values by which `INTERSECT` or `EXCEPT` matches rows.
     fn matched(&mut self, inputs: &mut [Rel]) -> Result<Vec<Expr>> {
-        if self.types().is_postgresql() && inputs.iter().all(|it| matches!(it.op, Op::Project(_))) {
+        if self.types().is_revised() && inputs.iter().all(|it| matches!(it.op, Op::Project(_))) {
             // The result has values of the left input, so its decimals keep their places.
             self.unify_inputs(inputs, |values| {
                 values.windows(2).any(|it| {
@@ -342,6 +355,10 @@ impl Coercion<'_> {
             }
             self.columns[own].sql_type =
                 self.columns[own].sql_type.clone().unsized_if(value.own.is_unsized());
+            if to.is(is_timestamp) && value.class() == Class::Integer {
+                // It counts the units of the timestamp, and not seconds as a written cast does.
+                value.cast_to(&to.data_type());
+            }
             if to.data_type() != value.data_type()
                 && to != SqlType::Unknown
                 && !matches!(to, SqlType::Row(_))

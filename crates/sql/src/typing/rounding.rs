@@ -51,7 +51,7 @@ impl Types<'_> {
     pub(super) fn mathematical(&self, call: &Call, args: &mut Vec<Value>) -> Option<Value> {
         let name = call.name.as_str();
         if let ("ceil" | "floor" | "signum" | "trunc", [real]) = (name, &mut args[..])
-            && self.is_postgresql()
+            && self.is_revised()
             && real.class() == Class::Float
         {
             real.cast_to(&DataType::Float64);
@@ -63,7 +63,7 @@ impl Types<'_> {
                 }
             }
             "power"
-                if self.is_postgresql()
+                if self.is_revised()
                     && let Ok(both) = (&mut args[..]).try_into() =>
             {
                 if let Some(power) = exact_power(both) {
@@ -75,7 +75,7 @@ impl Types<'_> {
                 return Some(sign.cast(&DataType::Decimal128(1, 0)));
             }
             "gcd" | "lcm"
-                if self.is_postgresql()
+                if self.is_revised()
                     && args.iter().all(|it| {
                         it.own.is(|it| matches!(it, DataType::Int16 | DataType::Int32))
                     }) =>
@@ -85,7 +85,7 @@ impl Types<'_> {
                 );
             }
             // The catalog would compute in single precision.
-            "atan2" if self.is_postgresql() && !has(args, Class::Other) => to_doubles(args),
+            "atan2" if self.is_revised() && !has(args, Class::Other) => to_doubles(args),
             _ => {}
         }
         if matches!(name, "log" | "power") && has(args, Class::Decimal) {
@@ -109,7 +109,7 @@ impl Types<'_> {
             matches!(name, "round" | "trunc") && matches!(it.class(), Class::Integer | Class::Null)
         });
         let is_numeric = class == Class::Decimal || (class == Class::Integer && args.len() == 2);
-        if self.is_postgresql() && is_numeric && takes_places && name != "abs" {
+        if self.is_revised() && is_numeric && takes_places && name != "abs" {
             return Some(Self::rounded_numeric(name, places, std::mem::take(args)));
         }
         // The scale of the result depends on the places only as long as they have no cast.

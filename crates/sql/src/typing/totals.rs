@@ -16,7 +16,7 @@ impl Types<'_> {
         let first = args.first()?;
         let is_interval = match first.data_type() {
             // PostgreSQL adds days and hours apart, and a duration does not tell them apart.
-            DataType::Duration(_) => self.is_postgresql(),
+            DataType::Duration(_) => self.is_revised(),
             own => own == INTERVAL || matches!(own, DataType::Time64(_)),
         };
         Some(match (function, first.data_type()) {

@@ -102,9 +102,7 @@ impl Types<'_> {
             }
             ("date_bin", [_, time, origin]) if is_local(time) => to_instant(origin),
             ("timezone", [_, day]) if day.data_type() == DataType::Date32 => to_instant(day),
-            ("to_char", [day, _])
-                if self.is_postgresql() && day.data_type() == DataType::Date32 =>
-            {
+            ("to_char", [day, _]) if self.is_revised() && day.data_type() == DataType::Date32 => {
                 to_instant(day);
                 self.name_zone(args);
             }

@@ -5,7 +5,7 @@
 
 use alluvium_types::{
     Constraint, ConstraintKind, DataType, DatasetKey, FieldId, LogIndex, Object, Schema,
-    SchemaVersion, Ttl, declared_length,
+    SchemaVersion, Ttl, declared_length, element_format, time_precision,
 };
 
 use crate::record::Properties;
@@ -34,6 +34,8 @@ pub enum RowRule {
     UniqueKey(Vec<FieldId>),
     /// A text has at most so many characters.
     Length(FieldId, usize),
+    /// A time has the precision, or the elements of an array the format, of a declared type.
+    Declared(FieldId, String),
     /// No two rows have the same values.
     Unique(Vec<FieldId>),
     /// A condition holds. Its result depends on the types of its columns.
@@ -64,7 +66,11 @@ impl DatasetDefinition {
         let Self { schema, properties, .. } = self;
         let key = properties.is_key_enforced.then(|| RowRule::UniqueKey(schema.key_ids()));
         let lengths = properties.declared_types.iter().filter_map(|(column, declared)| {
-            Some(RowRule::Length(schema.field(column)?.id, declared_length(declared)?))
+            let id = schema.field(column)?.id;
+            match time_precision(declared).is_some() || element_format(declared).is_some() {
+                true => Some(RowRule::Declared(id, declared.clone())),
+                false => Some(RowRule::Length(id, declared_length(declared)?)),
+            }
         });
         let constraints = properties.constraints.iter().filter_map(|it| self.rule_of(it));
         key.into_iter().chain(lengths).chain(constraints).collect()

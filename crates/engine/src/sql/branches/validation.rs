@@ -131,9 +131,13 @@ impl Validation<'_> {
                 pairs.position(|(new, old)| !Arc::ptr_eq(new, old) && **new != **old)
             });
             if let Some(nth) = column {
-                let name = &table.schema.fields[nth].name;
-                self.report
-                    .conflict(VIOLATION, Some(format!("value too long for column {name:?}")));
+                let alluvium_types::Field { name, data_type, .. } = &table.schema.fields[nth];
+                let fault = if *data_type == alluvium_types::DataType::Utf8 {
+                    "too long for"
+                } else {
+                    "does not fit"
+                };
+                self.report.conflict(VIOLATION, Some(format!("value {fault} column {name:?}")));
             }
             self.is_too_long = !passes(fitted.map(drop), self.report)? || column.is_some();
         }

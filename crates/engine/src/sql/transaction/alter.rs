@@ -85,7 +85,7 @@ impl Transaction {
         let query = rows.unwrap_or_else(|| Scan::of_table(&table).all());
         let output = self.sql_over(&query, SqlOptions::default(), &seen).await?;
         let check = self.row_check(&after)?.keeping_keys(keeps_keys);
-        let checked = check.stream(self.as_rows(output, &after.schema)?);
+        let checked = check.stream(self.as_rows(output, &after)?);
         self.add_new(&after, checked).await.map(drop)
     }
 }

@@ -66,7 +66,7 @@ impl Transaction {
             let wanted = BTreeSet::from_iter(own.iter().flatten().copied());
             let query = Scan::of_table(target.record.name.as_str()).among(&columns[0], &few).all();
             let output = self.subquery(&query, SqlOptions::default()).await?;
-            let mut batches = self.as_rows(output, &target.schema)?;
+            let mut batches = self.as_rows(output, target)?;
             while let Some(batch) = batches.try_next().await? {
                 let found = Vec::from_iter(
                     hashes(&batch)?.into_iter().map(|it| it.filter(|it| wanted.contains(it))),

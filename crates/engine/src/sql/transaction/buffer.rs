@@ -120,14 +120,18 @@ impl Transaction {
         let query = Scan::of_table(target.record.name.as_str()).all();
         let seen = Arc::new(seen.restricted(target.record.dataset, part));
         let options = SqlOptions { local: true, memory_bytes, ..SqlOptions::default() };
-        self.as_rows(self.executor.sql_at(&query, self.at, options, &seen).await?, &target.schema)
+        self.as_rows(self.executor.sql_at(&query, self.at, options, &seen).await?, target)
     }
 
     /// Converts a result to rows of a schema.
-    pub(super) fn as_rows(&self, output: QueryStream, schema: &Schema) -> Result<Batches, Error> {
-        let (schema, mode) = (schema.clone(), self.mode()?);
+    pub(super) fn as_rows(&self, output: QueryStream, table: &Target) -> Result<Batches, Error> {
+        let (schema, mode) = (table.schema.clone(), self.mode()?);
+        let rounding = self.executor.tables.rounding_check(&self.catalog(), table)?;
         Ok(Box::pin(futures::StreamExt::map(output, move |batch| {
-            table_rows(&batch?, &schema, &[], &mode)
+            let batch = batch?;
+            let mut columns = schema.fields.iter().zip(batch.columns());
+            columns.try_for_each(|(field, values)| rounding.check(&field.name, values))?;
+            table_rows(&batch, &schema, &[], &mode)
         })))
     }
 

@@ -204,7 +204,10 @@ impl Transaction {
             }
             DdlAction::Warn(warning) => {
                 self.executor.proposer.who.check_role(Role::Writer)?;
-                self.executor.session.iter().for_each(|session| session.warn(warning.clone()));
+                self.executor
+                    .session
+                    .iter()
+                    .for_each(|session| session.connection.warn(warning.clone()));
                 return Ok(0);
             }
             DdlAction::Skip => return Ok(0),

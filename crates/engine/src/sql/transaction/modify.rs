@@ -23,9 +23,9 @@ use crate::api::SqlOptions;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::intake::{Intake, placed};
-use crate::sql::rounding::RoundingCheck;
 use crate::sql::transaction::Transaction;
 use crate::sql::transaction::rewrite::Matching;
+use crate::tables::rounding::RoundingCheck;
 use crate::tables::write::key_list::KeyList;
 use crate::tables::write::row_check::{Checked, CheckedBatches, RowCheck};
 use crate::tables::write::spilling::{read_batches, select, sized};
@@ -177,7 +177,7 @@ impl Transaction {
         let Some(query) = &change.query else { return Ok(matches) };
         let mut output = self.sql_over(query, SqlOptions::default(), seen).await?;
         let (mut steps, mode) = (Vec::new(), self.mode()?);
-        let rounding = RoundingCheck::of(target, &self.catalog(), self.executor.session.as_ref())?;
+        let rounding = self.executor.tables.rounding_check(&self.catalog(), target)?;
         for action in &change.actions {
             let is_insert = action.kind == ActionKind::Insert;
             let intake = is_insert.then(|| self.intake_of(target, &action.columns)).transpose()?;
@@ -219,7 +219,7 @@ impl Transaction {
         let kept = if let Some(intake) = intake {
             check.stream(intake.complete(tables, batch))
         } else {
-            rounding.check(&action.columns, &batch.columns()[schema.fields.len()..])?;
+            rounding.check_all(&action.columns, &batch.columns()[schema.fields.len()..])?;
             let old = table_rows(&batch, schema, &[], mode)?;
             matches.rows[nth].old.push((matches.old.len(), old.num_rows()));
             matches.old.extend(Matching::Rows.hashes(schema, &old)?);

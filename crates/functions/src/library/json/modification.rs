@@ -3,7 +3,7 @@
 use alluvium_rows::formatted::{Json, json_string, parsed};
 use serde_json::value::RawValue;
 
-use super::{index, jsonb, level};
+use super::{index, jsonb, level, tokens};
 use crate::call::Call;
 use crate::error::{Error, Result, invalid_parameter, invalid_text, with_state};
 use crate::library::Scalars;
@@ -152,25 +152,6 @@ fn concat<'a>(call: &Call<'a>) -> Result<Value<'a>> {
         }
         (left, right) => Json::Array([items(left, 0)?, items(right, 1)?].concat()),
     }))
-}
-
-/// Splits valid JSON into punctuation and scalars.
-fn tokens(mut text: &str) -> impl Iterator<Item = &str> + Clone {
-    std::iter::from_fn(move || {
-        text = text.trim_ascii_start();
-        let length = match text.as_bytes().first()? {
-            b'{' | b'}' | b'[' | b']' | b',' | b':' => 1,
-            _ => serde_json::Deserializer::from_str(text)
-                .into_iter::<&RawValue>()
-                .next()?
-                .ok()?
-                .get()
-                .len(),
-        };
-        let token;
-        (token, text) = text.split_at(length);
-        Some(token)
-    })
 }
 
 fn without_nulls(text: &str) -> String {

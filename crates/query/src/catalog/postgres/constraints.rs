@@ -6,7 +6,8 @@ use alluvium_types::{Constraint, ConstraintKind};
 
 use super::definitions::qualified;
 use super::identifiers::quoted;
-use super::relations::{Relation, oid_of_name};
+use super::oids::oid_of_name;
+use super::relations::Relation;
 use super::tables::{Columns, flags, lists, numbers, optional_lists, optional_texts, texts};
 use crate::error::Error;
 use crate::scope::QueryScope;

@@ -129,7 +129,10 @@ fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
     let exact = || {
         all().map(|(table, _, field, _)| match table.is_unsized(field) {
             true => Sizes { base: Some(10), ..Sizes::default() },
-            false => sizes(field),
+            false => Sizes {
+                of_second: table.time_precision(field).or(sizes(field).of_second),
+                ..sizes(field)
+            },
         })
     };
     vec![

@@ -31,6 +31,7 @@ mod functions;
 pub(crate) mod identifiers;
 mod information_schema;
 mod objects;
+pub(crate) mod oids;
 pub(crate) mod privileges;
 pub(crate) mod relations;
 mod sequences;

@@ -1,23 +1,20 @@
 //! The schemas, tables, views, sequences and indexes that a user may know of, with their OIDs.
-//!
-//! A table's OID is derived from the log index at which it was created, so it is the same on every
-//! node, and a table that is recreated gets a new one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
-use xxhash_rust::xxh3::xxh3_64;
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{IndexRecord, Properties};
 use alluvium_types::{
     Constraint, ConstraintKind, Dialect, Generated, Incarnation, Object, SequenceOptions,
-    TEMPORARY_SCHEMA, declared_length,
+    TEMPORARY_SCHEMA, declared_length, time_precision,
 };
 
 use super::constraints::oid_of_constraint;
 use super::identifiers::quoted;
+use super::oids::{oid_of, oid_of_name, separate};
 use super::sequences::{self, Sequence};
 use super::types::{PgType, column_type};
 use super::{INFORMATION_SCHEMA, PG_CATALOG};
@@ -30,12 +27,6 @@ use crate::system;
 use crate::view::ViewAt;
 use alluvium_sql::syntax::{MAIN, SYSTEM, check};
 
-/// Numbers below it are Postgres' own.
-const FIRST_FREE: u64 = 16_384;
-/// Each table has two numbers: its own, and its key's. A view has that of its rule.
-const NUMBERS_EACH: u64 = 2;
-/// How many tables can have numbers of their own.
-const ROOM: u64 = (FIRST_INDEX as u64 - FIRST_FREE) / NUMBERS_EACH;
 pub(super) const PG_CATALOG_OID: i32 = 11;
 pub(super) const INFORMATION_SCHEMA_OID: i32 = 13_000;
 pub(super) const SYSTEM_OID: i32 = 13_001;
@@ -55,8 +46,6 @@ const NAMESPACES: [(&str, i32); 5] = [
 ];
 /// The first number of a table about the log.
 const FIRST_SYSTEM: i32 = 13_100;
-/// The first OID that comes from a name: of secondary indexes, and of schemas.
-const FIRST_INDEX: i32 = 1 << 30;
 
 /// Something with columns.
 pub(crate) struct Relation {
@@ -104,10 +93,6 @@ pub(crate) struct Namespace {
     pub(super) oid: i32,
     pub(crate) name: String,
     pub(super) comment: Option<String>,
-}
-
-pub(super) fn oid_of_name(name: &str) -> i32 {
-    FIRST_INDEX + i32::try_from(xxh3_64(name.as_bytes()) >> 35).expect("29 bits")
 }
 
 fn secondary_indexes(dataset: &DatasetAt, scope: &QueryScope) -> Result<Vec<Index>, Error> {
@@ -282,6 +267,11 @@ impl Relation {
             .is_some_and(|it| it == alluvium_sql::UNSIZED_NUMERIC)
     }
 
+    /// Returns the `p` of a `time(p)` column.
+    pub(super) fn time_precision(&self, column: &Field) -> Option<i32> {
+        time_precision(self.properties.declared_types.get(column.name())?)?.try_into().ok()
+    }
+
     /// Returns the `n` of a `varchar(n)` or `char(n)` column.
     pub(super) fn length_of(&self, column: &Field) -> Option<i32> {
         declared_length(self.properties.declared_types.get(column.name())?)?.try_into().ok()
@@ -314,12 +304,6 @@ pub(crate) fn schemas(scope: &QueryScope) -> Result<Vec<Namespace>, Error> {
     Ok(all.map(|(name, comment)| Namespace { oid: namespace_oid(&name), name, comment }).collect())
 }
 
-/// Returns the OID of a table.
-pub fn oid_of(incarnation: Incarnation) -> i32 {
-    let oid = FIRST_FREE + incarnation.0 % ROOM * NUMBERS_EACH;
-    i32::try_from(oid).expect("it was taken modulo what there is room for")
-}
-
 /// Returns the name of a table's primary key.
 pub(crate) fn key_name(table: &str, constraints: &[Constraint]) -> String {
     let named = constraints.iter().find(|it| it.kind == ConstraintKind::PrimaryKey);
@@ -345,19 +329,6 @@ pub(crate) fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
         found.push(Relation::new(oid, (SYSTEM, name), "v", columns));
     }
     Ok(found)
-}
-
-/// Gives the objects that one transaction has created OIDs from their names.
-fn separate(all: &mut [Relation]) {
-    let mut uses = BTreeMap::new();
-    all.iter().for_each(|relation| *uses.entry(relation.oid).or_insert(0) += 1);
-    let mut taken = BTreeSet::from_iter(uses.keys().copied());
-    for relation in all.iter_mut().filter(|relation| 1 < uses[&relation.oid]) {
-        let candidates =
-            (xxh3_64(relation.stored.as_bytes()) % ROOM..).map(|it| oid_of(Incarnation(it)));
-        relation.oid =
-            candidates.into_iter().find(|oid| taken.insert(*oid)).expect("OIDs are many");
-    }
 }
 
 fn tables(scope: &QueryScope) -> Result<Vec<Relation>, Error> {

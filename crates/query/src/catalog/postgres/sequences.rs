@@ -13,7 +13,8 @@ use alluvium_types::{
 
 use super::definitions::qualified;
 use super::functions::OWNER;
-use super::relations::{Relation, oid_of_name};
+use super::oids::oid_of_name;
+use super::relations::Relation;
 use super::tables::{Columns, flags, numbers, texts};
 use crate::error::Error;
 use crate::schemas::split;

@@ -208,6 +208,7 @@ fn attributes(
     let typmod = |table: &Relation, column: &Field| match dimensions(column.data_type()) {
         depth @ 2.. if is_explicit => -i32::from(depth),
         _ if table.is_unsized(column) => -1,
+        _ if let Some(digits) = table.time_precision(column) => digits,
         _ => modifier(column.data_type(), table.length_of(column)).unwrap_or(-1),
     };
     let mut all = Vec::new();

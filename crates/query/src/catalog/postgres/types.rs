@@ -86,6 +86,7 @@ pub(super) fn column_type(field: &Field, declared: Option<&str>) -> PgType {
         let (oid, name) = (crate::lower::result::array_oid(format), format.name());
         return PgType { oid, short: format!("_{name}"), name: format!("{name}[]"), is_list: true };
     }
+    let declared = declared.filter(|_| !field.data_type().is_list());
     let name = format_of(field).map(TextFormat::name).or_else(|| declared?.split('(').next());
     match TYPES.iter().find(|(.., names)| Some(names[0]) == name) {
         Some(&(oid, short, names)) => {

@@ -15,6 +15,7 @@ use crate::expr::{Expr, Kind, Literal};
 use crate::markers;
 use crate::rel::Rel;
 use crate::sql_type::SqlType;
+use crate::types::{UNSIZED_NUMERIC, unrounded_numeric};
 
 /// The catalog's function for a value on its way into a column. `assign_to_column(value)` keeps a
 /// number exact; `assign_to_column(value, 'column', 'type')` also converts it.
@@ -142,12 +143,12 @@ fn row_values(row: &Syntax) -> Result<Vec<&Syntax>> {
     }
 }
 
-/// Returns the subscript and the value of an assignment that has [`markers::ELEMENT`].
-fn assigned_element(written: &Syntax) -> Option<(&Syntax, Syntax)> {
+/// Returns the subscripts and the value of an assignment that has [`markers::ELEMENT`].
+fn assigned_element(written: &Syntax) -> Option<(Vec<&Syntax>, Syntax)> {
     let Syntax::BinaryOp { left, op: op @ ast::BinaryOperator::Or, right } = written else {
         return None;
     };
-    if let Some([index]) = markers::arguments(left, markers::ELEMENT).as_deref() {
+    if let Some(index) = markers::arguments(left, markers::ELEMENT) {
         return Some((index, right.as_ref().clone()));
     }
     let (index, first) = assigned_element(left)?;
@@ -165,6 +166,12 @@ impl Binder<'_> {
     /// Adds to a value what the engine cannot do when it converts that for a column.
     pub(in crate::bind) fn keep_exact(&self, value: &mut Expr, column: &FieldRef) {
         use Literal::{Decimal, Double, Unsigned};
+        if let Kind::Cast { to, .. } = &mut value.kind
+            && to.name() == UNSIZED_NUMERIC
+            && SqlType::of_field(column).is_unsized()
+        {
+            *to = unrounded_numeric(to.data_type());
+        }
         let is_printed = |own: SqlType| own.is_unsized() || 0 < own.depth();
         if self.is_postgresql()
             && *column.data_type() == DataType::Utf8
@@ -207,25 +214,31 @@ impl Binder<'_> {
         if let Some((index, value)) = assigned_element(&written) {
             let whole =
                 target.qualifier.iter().chain([column.name()]).map(ast::Ident::new).collect();
-            let operands = [&Syntax::CompoundIdentifier(whole), index, &value];
+            let whole = Syntax::CompoundIdentifier(whole);
+            let operands = [&whole, &value].into_iter().chain(index);
             let operands = self.within(clause, |binder| binder.exprs(operands))?;
-            return Ok((column.name().clone(), self.with_element(operands)?));
+            return Ok((column.name().clone(), self.with_element(column, operands)?));
         }
         let mut value = self.with_default_reserved(|binder| binder.expr_in(clause, &written))?;
         self.keep_exact(&mut value, column);
         Ok((column.name().clone(), value))
     }
 
-    /// Returns an array or a document with another value at a subscript, from those three.
-    fn with_element(&self, mut operands: Vec<Expr>) -> Result<Expr> {
+    /// Returns an array or a document with another element, from those two and the subscripts.
+    fn with_element(&self, column: &FieldRef, mut operands: Vec<Expr>) -> Result<Expr> {
         match self.type_of(&operands[0]) {
             own if own.is_document() => Ok(Expr::call("jsonb_assign", operands)),
-            own if own.depth() == 1 => {
-                let element = own.element();
-                operands[2] = match element.format() {
-                    Some(to) => Kind::Format { to, is_array: false }.of([operands[2].take()]),
-                    None => operands[2].take().cast(element.data_type()),
-                };
+            own if own.depth() == 1 && operands.len() == 3 => {
+                let (element, value) = (own.element(), operands.remove(1));
+                let to = element.data_type().to_string();
+                operands.push(match element.format() {
+                    Some(to) => Kind::Format { to, is_array: false }.of([value]),
+                    None if element.is_text() => value.cast(DataType::Utf8),
+                    None if own.is_unsized() => {
+                        value.cast(unrounded_numeric(&element.data_type()).data_type().clone())
+                    }
+                    None => Expr::call(ASSIGN, [value, Expr::text(column.name()), Expr::text(to)]),
+                });
                 Ok(Expr::call("array_assign", operands))
             }
             _ => unsupported(

@@ -1,0 +1,97 @@
+//! Values that a `numeric` column without a size cannot hold exactly.
+//!
+//! Such a column stores a fixed number of places. A write that rounds a value gives a warning, and
+//! one that would make it zero fails.
+
+use std::sync::Arc;
+
+use alluvium_query::{Error as QueryError, UNSIZED_NUMERIC};
+use alluvium_rows::cast::{Loss, cast, loss};
+use alluvium_state_machine::{View, catalog};
+use alluvium_types::Object;
+use arrow::array::{ArrayRef, AsArray as _};
+use arrow::datatypes::DataType;
+
+use super::ddl::Tables;
+use crate::effects::Connection;
+use crate::error::Error;
+use crate::log::targets::Target;
+
+/// The check for one write.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RoundingCheck {
+    columns: Vec<UnsizedColumn>,
+    /// Only a SQL connection can be warned.
+    connection: Option<Arc<Connection>>,
+}
+
+/// A column of numerics without a size, or of arrays of them.
+#[derive(Debug, Clone)]
+struct UnsizedColumn {
+    name: String,
+    places: i8,
+    is_array: bool,
+}
+
+impl Tables {
+    pub(crate) fn rounding_check(
+        &self,
+        view: &dyn View,
+        target: &Target,
+    ) -> Result<RoundingCheck, Error> {
+        let mut columns = Vec::from_iter(target.schema.fields.iter().filter_map(|it| {
+            let (element, is_array) = if let alluvium_types::DataType::List(element) = &it.data_type
+            {
+                (&element.data_type, true)
+            } else {
+                (&it.data_type, false)
+            };
+            let alluvium_types::DataType::Decimal128(_, places) = *element else { return None };
+            Some(UnsizedColumn { name: it.name.clone(), places, is_array })
+        }));
+        if !columns.is_empty() {
+            let declared = catalog::declared_types(view, &Object::Dataset(target.record.dataset))?;
+            columns.retain(|it| declared.get(&it.name).is_some_and(|name| name == UNSIZED_NUMERIC));
+        }
+        Ok(RoundingCheck { columns, connection: self.connection.clone() })
+    }
+}
+
+impl UnsizedColumn {
+    /// Text that is no array is reported when it is converted.
+    fn loss(&self, values: &ArrayRef) -> Loss {
+        let is_literal = self.is_array && values.data_type().is_string();
+        let parsed = is_literal.then(|| cast(values, &DataType::new_list(DataType::Utf8, true)));
+        let parsed = parsed.and_then(Result::ok).unwrap_or_else(|| Arc::clone(values));
+        match parsed.as_list_opt::<i32>() {
+            Some(lists) => lists.iter().flatten().map(|it| loss(&it, self.places)).max(),
+            None => Some(loss(values, self.places)),
+        }
+        .unwrap_or(Loss::Nothing)
+    }
+}
+
+impl RoundingCheck {
+    /// Checks the values that are about to be converted for some columns.
+    pub(crate) fn check_all(&self, names: &[String], values: &[ArrayRef]) -> Result<(), Error> {
+        names.iter().zip(values).try_for_each(|(name, values)| self.check(name, values))
+    }
+
+    /// Checks the values that are about to be converted for a column.
+    pub(crate) fn check(&self, name: &str, values: &ArrayRef) -> Result<(), Error> {
+        let Some(column) = self.columns.iter().find(|it| it.name == name) else { return Ok(()) };
+        let places = column.places;
+        let advice = || {
+            format!("column {name:?} keeps {places} decimal places; declare a scale to keep more")
+        };
+        match (column.loss(values), &self.connection) {
+            (Loss::Zero, _) => {
+                let message = format!("a value would be rounded to zero: {}", advice());
+                return Err(QueryError::refused("22003", message).into());
+            }
+            (Loss::Digits, Some(it)) => it.warn(format!("a value was rounded: {}", advice())),
+            (Loss::Digits | Loss::Nothing, _) => {}
+        }
+        Ok(())
+    }
+}
