@@ -101,10 +101,9 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
 const UNROUNDED_SIZE: (u8, i8) = (76, 48);
 
 /// Returns the target of a cast to `numeric` or `numeric[]` with [`UNROUNDED_SIZE`].
-pub(crate) fn unrounded_numeric(own: &DataType) -> FieldRef {
+pub(crate) fn unrounded_numeric(own: &DataType) -> DataType {
     let wide = DataType::Decimal256(UNROUNDED_SIZE.0, UNROUNDED_SIZE.1);
-    let to = if own.is_list() { DataType::new_list(wide, true) } else { wide };
-    Arc::new(Field::new("", to, true))
+    if own.is_list() { DataType::new_list(wide, true) } else { wide }
 }
 
 /// As [`unrounded_numeric`], for the SQL of a value that is stored in a column of a declared type.

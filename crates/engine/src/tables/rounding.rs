@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use alluvium_query::{Error as QueryError, UNSIZED_NUMERIC};
-use alluvium_rows::cast::{Loss, cast, loss};
+use alluvium_rows::cast::{Loss, loss};
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::Object;
-use arrow::array::{ArrayRef, AsArray as _};
+use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 
 use super::ddl::Tables;
@@ -30,7 +30,7 @@ pub(crate) struct RoundingCheck {
 struct UnsizedColumn {
     name: String,
     places: i8,
-    is_array: bool,
+    data_type: DataType,
 }
 
 impl Tables {
@@ -47,27 +47,15 @@ impl Tables {
                 (&it.data_type, false)
             };
             let alluvium_types::DataType::Decimal128(_, places) = *element else { return None };
-            Some(UnsizedColumn { name: it.name.clone(), places, is_array })
+            let own = DataType::Decimal128(38, places);
+let data_type = if is_array { DataType::new_list(own, true) } else { own };
+Some(UnsizedColumn { name: it.name.clone(), places, data_type })
         }));
         if !columns.is_empty() {
             let declared = catalog::declared_types(view, &Object::Dataset(target.record.dataset))?;
             columns.retain(|it| declared.get(&it.name).is_some_and(|name| name == UNSIZED_NUMERIC));
         }
         Ok(RoundingCheck { columns, connection: self.connection.clone() })
-    }
-}
-
-impl UnsizedColumn {
-    /// Text that is no array is reported when it is converted.
-    fn loss(&self, values: &ArrayRef) -> Loss {
-        let is_literal = self.is_array && values.data_type().is_string();
-        let parsed = is_literal.then(|| cast(values, &DataType::new_list(DataType::Utf8, true)));
-        let parsed = parsed.and_then(Result::ok).unwrap_or_else(|| Arc::clone(values));
-        match parsed.as_list_opt::<i32>() {
-            Some(lists) => lists.iter().flatten().map(|it| loss(&it, self.places)).max(),
-            None => Some(loss(values, self.places)),
-        }
-        .unwrap_or(Loss::Nothing)
     }
 }
 
@@ -84,7 +72,7 @@ impl RoundingCheck {
         let advice = || {
             format!("column {name:?} keeps {places} decimal places; declare a scale to keep more")
         };
-        match (column.loss(values), &self.connection) {
+        match (loss(values, &column.data_type), &self.connection) {
             (Loss::Zero, _) => {
                 let message = format!("a value would be rounded to zero: {}", advice());
                 return Err(QueryError::refused("22003", message).into());

@@ -48,7 +48,7 @@ pub(super) fn values(constants: &[&Constant], to: &DataType, mode: &SqlMode) -> 
 /// Returns whether a column holds some numbers as they are. Otherwise, the write may need a
 /// warning.
 fn is_exact(texts: &StringArray, to: &DataType) -> bool {
-    !matches!(to, DataType::Decimal128(38, places) if loss(texts, *places) != Loss::Nothing)
+    !matches!(to, DataType::Decimal128(38, _) | DataType::List(_)) || loss(texts, to) == Loss::Nothing
 }
 
 fn is_null(constant: &Constant) -> bool {

@@ -79,9 +79,22 @@ pub enum Loss {
     Zero,
 }
 
-/// Returns the most that any of some numbers, or of their texts, loses when it is rounded to `places`.
+/// Returns the most that any of some values loses as a decimal, or as an array of decimals. One that
+/// cannot be converted loses nothing.
 #[must_use]
-pub fn loss(values: &dyn Array, places: i8) -> Loss {
+pub fn loss(values: &dyn Array, to: &DataType) -> Loss {
+    let DataType::List(element) = to else {
+        return if to.is_decimal() { loss_at(values, scale_of(to)) } else { Loss::Nothing };
+    };
+    let texts = DataType::new_list(DataType::Utf8, true);
+    let is_literal = values.data_type().is_string() && element.data_type().is_decimal();
+    let parsed = is_literal.then(|| super::cast(values, &texts).ok()).flatten();
+    let lists = parsed.as_deref().unwrap_or(values).as_list_opt::<i32>();
+    let each = lists.iter().flat_map(|it| it.iter()).flatten();
+    each.map(|it| loss(&it, element.data_type())).max().unwrap_or(Loss::Nothing)
+}
+
+fn loss_at(values: &dyn Array, places: i8) -> Loss {
     let from = values.data_type();
     let texts = match from {
         DataType::Float32 | DataType::Float64 => {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use alluvium_rows::formatted::format_of;
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::{DataType, Field, FieldRef};
 use sqlparser::ast::{self, AssignmentTarget, Expr as Syntax, UnaryOperator, Value};
 
 use super::target::{ColumnList, Target};
@@ -155,6 +155,16 @@ fn assigned_element(written: &Syntax) -> Option<(Vec<&Syntax>, Syntax)> {
     Some((index, Syntax::BinaryOp { left: first.into(), op: op.clone(), right: right.clone() }))
 }
 
+/// Has a cast to `numeric` keep the places that a column without a size will have to round.
+fn postpone_rounding(value: &mut Expr, column: &FieldRef) {
+    if let Kind::Cast { to, .. } = &mut value.kind
+        && to.name() == UNSIZED_NUMERIC
+        && SqlType::of_field(column).is_unsized()
+    {
+        *to = Field::new("", unrounded_numeric(to.data_type()), true).into();
+    }
+}
+
 fn check_count(columns: usize, values: usize) -> Result<()> {
     match columns == values {
         true => Ok(()),
@@ -166,12 +176,7 @@ impl Binder<'_> {
     /// Adds to a value what the engine cannot do when it converts that for a column.
     pub(in crate::bind) fn keep_exact(&self, value: &mut Expr, column: &FieldRef) {
         use Literal::{Decimal, Double, Unsigned};
-        if let Kind::Cast { to, .. } = &mut value.kind
-            && to.name() == UNSIZED_NUMERIC
-            && SqlType::of_field(column).is_unsized()
-        {
-            *to = unrounded_numeric(to.data_type());
-        }
+        postpone_rounding(value, column);
         let is_printed = |own: SqlType| own.is_unsized() || 0 < own.depth();
         if self.is_postgresql()
             && *column.data_type() == DataType::Utf8
@@ -229,15 +234,16 @@ impl Binder<'_> {
         match self.type_of(&operands[0]) {
             own if own.is_document() => Ok(Expr::call("jsonb_assign", operands)),
             own if own.depth() == 1 && operands.len() == 3 => {
-                let (element, value) = (own.element(), operands.remove(1));
-                let to = element.data_type().to_string();
+                let (mut element, value) = (own.element(), operands.remove(1));
+                if own.is_unsized() {
+                    operands[0] = operands[0].take().cast(unrounded_numeric(&own.data_type()));
+                    element = SqlType::of(&unrounded_numeric(&element.data_type()));
+                }
+                let [name, to] = [column.name().clone(), element.data_type().to_string()].map(Expr::text);
                 operands.push(match element.format() {
                     Some(to) => Kind::Format { to, is_array: false }.of([value]),
                     None if element.is_text() => value.cast(DataType::Utf8),
-                    None if own.is_unsized() => {
-                        value.cast(unrounded_numeric(&element.data_type()).data_type().clone())
-                    }
-                    None => Expr::call(ASSIGN, [value, Expr::text(column.name()), Expr::text(to)]),
+                    None => Expr::call(ASSIGN, [value, name, to]),
                 });
                 Ok(Expr::call("array_assign", operands))
             }
@@ -361,11 +367,12 @@ impl Binder<'_> {
             let written = Vec::from_iter(rows.iter().filter_map(|row| row.get(nth).copied()));
             // The engine checks what a column without a size loses of a value.
             let to = match target.type_of(column.name()).is_unsized() {
-                true => Some(DataType::Decimal256(76, 38)),
+                true => Some(unrounded_numeric(column.data_type())),
                 false => cell_type(column.data_type(), &written),
             };
             let to = to.filter(|_| !have_one_type(&written, column.data_type()));
             for cell in bound.iter_mut().filter_map(|row| row.get_mut(nth)) {
+                postpone_rounding(cell, column);
                 if rows.len() == 1 || column.data_type().is_string() {
                     self.keep_exact(cell, column);
                 }
