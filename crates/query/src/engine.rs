@@ -3,8 +3,6 @@
 //! Every part of a statement is read as of the request's log index, or of an earlier one that the
 //! statement names with `AS OF`.
 
-use crate::scan::local_files::FileOpener;
-use crate::sql::Statement;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +10,30 @@ use std::time::Duration;
 use datafusion::arrow::datatypes::SchemaRef;
 use tokio::sync::oneshot;
 
+use alluvium_relations::search::description::{self, IndexInfo, SearchTarget};
+use alluvium_scan::activity::registry;
+use alluvium_scan::activity::registry::{Registration, RunningQueries, RunningQuery};
+use alluvium_scan::cache::file_statistics::FileStatistics;
+use alluvium_scan::cache::footers::Footers;
+use alluvium_scan::cache::log_rows::LogRowCache;
+use alluvium_scan::cache::pinned_files::Pins;
+use alluvium_scan::cache::results::ResultCache;
+use alluvium_scan::cache::sketches::Sketches;
+use alluvium_scan::key_lookup::KeyCaches;
+use alluvium_scan::metrics::{CacheReads, Seconds};
+use alluvium_scan::request::{CancelToken, QueryRequest};
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::uncommitted::Pending;
+use alluvium_scan::snapshot::{DatasetAt, SharedView};
+use alluvium_scan::sources::Sources;
+use alluvium_scan::spill::SpillDirectory;
+use alluvium_scan::sql::Statement;
+use alluvium_scan::stats::QueryStats;
+use alluvium_scan::stores::QueryStores;
+use alluvium_scan::table::local_files::FileOpener;
+use alluvium_scan::tombstones::Resolver;
+use alluvium_semantics::cancellation::CancelFlag;
+use alluvium_semantics::error::Error;
 use alluvium_sql::syntax::SYSTEM;
 use alluvium_state_machine::Previewed;
 use alluvium_state_machine::record::DatasetRecord;
@@ -19,35 +41,14 @@ use alluvium_stdx::Spawner;
 use alluvium_stdx::memory::scaled;
 use alluvium_types::{LogIndex, Rights, UserName};
 
-use crate::cache::file_statistics::FileStatistics;
-use crate::cache::footers::Footers;
-use crate::cache::log_rows::DeltaRows;
-use crate::cache::pinned_files::Pins;
-use crate::cache::results::ResultCache;
-use crate::cache::sketches::Sketches;
-use crate::cancellation::CancelFlag;
 use crate::distributed::cluster::Hub;
-use crate::error::Error;
 use crate::exec::admission::AdmissionQueue;
 use crate::exec::planning_thread::on_planning_thread;
-use crate::exec::registry::{Registration, RunningQueries, RunningQuery};
+use crate::exec::runner;
 use crate::exec::slot::{PoolCell, Slot};
 use crate::exec::stream::{Limits, QueryStream, Running};
-use crate::exec::{registry, runner};
-use crate::key_lookup::KeyCaches;
-use crate::metrics::{CacheReads, Seconds};
 use crate::plan::Planner;
 use crate::plan::session::SharedSession;
-use crate::request::{CancelToken, QueryRequest};
-use crate::scope::QueryScope;
-use crate::search::description::{self, IndexInfo, SearchTarget};
-use crate::snapshot::uncommitted::Pending;
-use crate::snapshot::{DatasetAt, SharedView};
-use crate::sources::Sources;
-use crate::spill::SpillDirectory;
-use crate::stats::QueryStats;
-use crate::stores::QueryStores;
-use crate::tombstones::Resolver;
 
 pub(crate) mod activity;
 mod by_key;
@@ -107,18 +108,18 @@ pub struct QueryEngine {
     names_at: Option<LogIndex>,
     config: QueryConfig,
     planner: Arc<Planner>,
-    lane: Lane,
+    general: QueryPool,
     /// For those that only hand rows on, which would wait for nothing but others' memory.
-    streaming: Lane,
+    streaming: QueryPool,
     /// For statements about those that run, which must be answered also when these have everything else.
-    monitoring: Lane,
+    monitoring: QueryPool,
     /// For changes of administrators, which are only planned: they must be able to remove who has all other places.
-    admin: Lane,
+    admin: QueryPool,
     resolver: Arc<Resolver>,
     footers: Arc<Footers>,
-    delta_rows: Arc<DeltaRows>,
+    log_rows: Arc<LogRowCache>,
     key_caches: Arc<KeyCaches>,
-    table_oids: Arc<crate::catalog::postgres::oids::TableOids>,
+    table_oids: Arc<alluvium_scan::oids::TableOids>,
     file_statistics: Arc<FileStatistics>,
     sketches: Arc<Sketches>,
     pins: Arc<Pins>,
@@ -130,7 +131,7 @@ pub struct QueryEngine {
 
 /// Where a statement runs, and the memory that those have who run there.
 #[derive(Clone)]
-struct Lane {
+struct QueryPool {
     spawner: Arc<dyn Spawner>,
     memory: Arc<AdmissionQueue>,
     /// Places for statements that are planned and not run: each takes a thread.
@@ -141,8 +142,8 @@ struct Lane {
     time_max: Duration,
 }
 
-impl Lane {
-    /// Returns a lane for so many at once that have `memory_bytes` each, and for so many that wait.
+impl QueryPool {
+    /// Returns a pool for some running queries of `memory_bytes` each, and for some waiting ones.
     fn new(spawner: Arc<dyn Spawner>, memory_bytes: usize, [queries, waiting]: [usize; 2]) -> Self {
         let memory = Arc::new(AdmissionQueue::new(memory_bytes, queries, waiting));
         let plans = Arc::new(AdmissionQueue::new(1, queries, waiting));
@@ -181,22 +182,22 @@ impl QueryEngine {
         let view = Arc::clone(&sources.view);
         let resolver = Arc::new(Resolver::new(view, config.tombstone_cache_bytes));
         let footers = Arc::new(Footers::new(scaled(FOOTER_CACHE_BYTES)));
-        let delta_rows = Arc::new(DeltaRows::new(config.delta_cache_bytes));
+        let log_rows = Arc::new(LogRowCache::new(config.delta_cache_bytes));
         let cache_reads = CacheReads::default();
         let pins = Arc::new(Pins::new(config.pinned_bytes, &cache_reads, &spawner));
         let results = Arc::new(ResultCache::new(config.answers_bytes, &cache_reads));
         let (full, waiting) = (config.concurrent_queries.max(1), config.queue_len);
-        let lane = Lane::new(Arc::clone(&spawner), config.memory_bytes, [full, waiting]);
+        let general = QueryPool::new(Arc::clone(&spawner), config.memory_bytes, [full, waiting]);
         let streaming = STREAMING_QUERIES.saturating_mul(config.target_partitions.max(2));
         let places = [streaming.max(full), waiting];
         let [streaming, admin] =
-            [(); 2].map(|()| Lane::new(Arc::clone(&spawner), config.memory_bytes, places));
-        let monitoring = Lane::new(
+            [(); 2].map(|()| QueryPool::new(Arc::clone(&spawner), config.memory_bytes, places));
+        let monitoring = QueryPool::new(
             spawner,
             MONITORING_BYTES.min(config.memory_bytes),
             [MONITORING_QUERIES, waiting],
         );
-        let monitoring = Lane { time_max: MONITORING_TIME_MAX, ..monitoring };
+        let monitoring = QueryPool { time_max: MONITORING_TIME_MAX, ..monitoring };
         let planner = Arc::new(Planner {
             sources,
             session,
@@ -214,15 +215,15 @@ impl QueryEngine {
             spill: SpillDirectory::new(config.spill_dir.clone()),
             config,
             planner,
-            lane,
+            general,
             streaming,
             monitoring,
             admin,
             resolver,
             footers,
-            delta_rows,
-            file_statistics: Arc::new(FileStatistics::new()),
-            sketches: Arc::new(Sketches::new()),
+            log_rows,
+            file_statistics: Arc::default(),
+            sketches: Arc::default(),
             pins,
             results,
             cache_reads,
@@ -245,13 +246,13 @@ impl QueryEngine {
     }
 
     /// Returns where a statement runs.
-    fn lane_of(&self, sql: &Statement) -> &Lane {
+    fn pool_of(&self, sql: &Statement) -> &QueryPool {
         if is_monitoring(sql) {
             return &self.monitoring;
         }
         match sql.is_streaming(|function| self.planner.session.is_aggregate(function)) {
             true => &self.streaming,
-            false => &self.lane,
+            false => &self.general,
         }
     }
 
@@ -275,29 +276,29 @@ impl QueryEngine {
         if request.pending.zone.is_some() {
             sql.sql().require_offsets()?;
         }
-        // A lookup does not pay for choosing a lane, unless it has to be planned after all.
+        // A lookup does not pay for choosing a pool, unless it has to be planned after all.
         let filter = self.key_query(sql).filter(|_| !is_monitoring(sql));
-        let chosen = filter.is_none().then(|| self.lane_of(sql));
-        let lane = chosen.unwrap_or(&self.streaming);
+        let chosen = filter.is_none().then(|| self.pool_of(sql));
+        let pool = chosen.unwrap_or(&self.streaming);
         let default = Duration::from_millis(self.config.default_timeout_ms);
-        let timeout = request.timeout.unwrap_or(default).min(lane.time_max);
+        let timeout = request.timeout.unwrap_or(default).min(pool.time_max);
         let mut limits = Limits::new(timeout, request.cancel.cancelled());
         let requester = (request.rights.clone(), request.user.clone());
         let scope = self.scope(request.at, &request.pending, requester)?;
         let scope = Arc::new(QueryScope { settings: request.settings.clone(), ..scope });
         let mut listed = self.list(sql.text(), &request, &scope);
-        let memory_bytes = lane.memory_of(&request);
+        let memory_bytes = pool.memory_of(&request);
         let mut is_complete = false;
         let started = async {
             if let Some(rows) = self.select_by_key(sql, filter, &scope).await {
                 is_complete = true;
                 return Ok(rows);
             }
-            let lane = chosen.unwrap_or_else(|| self.lane_of(sql));
-            let (stop, memory) = (scope.stop.clone(), (Arc::clone(&lane.memory), memory_bytes));
+            let pool = chosen.unwrap_or_else(|| self.pool_of(sql));
+            let (stop, memory) = (scope.stop.clone(), (Arc::clone(&pool.memory), memory_bytes));
             let (tell, planned) = oneshot::channel();
             let started = self.start(sql.clone(), Arc::clone(&scope), memory, tell);
-            runner::start(lane.spawner.as_ref(), stop, planned, started).await
+            runner::start(pool.spawner.as_ref(), stop, planned, started).await
         };
         let started = limits.hold(started).await;
         let batches = started.inspect_err(|error| listed.end(error.kind().name()))?;
@@ -376,7 +377,7 @@ impl QueryEngine {
     /// Plans what is not run here, in its turn and within the time of a statement.
     async fn plan<T, F>(
         &self,
-        lane: &Lane,
+        pool: &QueryPool,
         work: impl FnOnce() -> F + Send + 'static,
     ) -> Result<T, Error>
     where
@@ -384,7 +385,7 @@ impl QueryEngine {
         F: Future<Output = Result<T, Error>>,
     {
         let planned = async {
-            let place = lane.plans.take(1).await?;
+            let place = pool.plans.take(1).await?;
             // It goes with the work: planning that nobody waits for any more still counts.
             on_planning_thread(move || async move {
                 let _place = place;
@@ -392,7 +393,7 @@ impl QueryEngine {
             })
             .await
         };
-        let timeout = Duration::from_millis(self.config.default_timeout_ms).min(lane.time_max);
+        let timeout = Duration::from_millis(self.config.default_timeout_ms).min(pool.time_max);
         let never = CancelToken::default();
         Limits::new(timeout, never.cancelled()).hold(planned).await
     }
@@ -459,7 +460,7 @@ impl QueryEngine {
             stores: Arc::new(QueryStores::new(Arc::clone(&self.planner.sources.buckets))),
             resolver: Arc::clone(&self.resolver),
             footers: Arc::clone(&self.footers),
-            delta_rows: Arc::clone(&self.delta_rows),
+            log_rows: Arc::clone(&self.log_rows),
             table_oids: Arc::clone(&self.table_oids),
             key_caches: Arc::clone(&self.key_caches),
             file_statistics: Arc::clone(&self.file_statistics),

@@ -2,20 +2,21 @@
 //!
 //! Each returns whether the text was accepted, and panics on a bug. They are not for production.
 
-use crate::mode::SqlMode;
 use std::panic::resume_unwind;
 use std::sync::{Arc, OnceLock};
 
-use alluvium_sql::parser::{Class, Sql, Statement, split};
-use alluvium_stdx::spawn::deep_thread;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use datafusion::execution::SessionStateBuilder;
 use datafusion::execution::context::SessionState;
 use datafusion::prelude::SessionConfig;
 
-use crate::condition::{check_clauses, condition};
-use crate::exec::planning_thread::STACK_BYTES;
+use alluvium_relations::condition::{check_clauses, condition};
+use alluvium_semantics::mode::SqlMode;
+use alluvium_sql::parser::{Class, Sql, Statement, split};
 use alluvium_sql::syntax::Names;
+use alluvium_stdx::spawn::deep_thread;
+
+use crate::exec::planning_thread::STACK_BYTES;
 
 /// Splits a text as a connection does, and parses it as one statement.
 ///

@@ -1,7 +1,7 @@
-//! Rows of an older schema shown under a newer one of the same dataset, column by field id.
+//! Shows the rows of an older schema under a newer one of the same dataset.
 //!
-//! It must not look at names to find a column's meaning, or narrow a value. Invariant: row count and order
-//! stay, and so does the hidden index column.
+//! Columns are matched by field id, never by name, and no value is narrowed. The rows keep their order
+//! and their hidden index column.
 
 use std::sync::Arc;
 

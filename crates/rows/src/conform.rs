@@ -1,8 +1,8 @@
-//! Rows as a schema wants them, or the first thing that is wrong with them.
+//! Converts rows to a table's schema, or reports their first fault.
 //!
-//! It must not round, truncate, reorder, invent or drop anything. Invariant: the returned batch has exactly
-//! the schema of [`crate::to_arrow`], and every value of the input. The exceptions are a vector column,
-//! whose elements are rounded to `float32`, and the canonical text of a UUID or `jsonb`.
+//! The result has exactly the schema of [`crate::to_arrow`], and every value of the input, unchanged and
+//! in order. The exceptions are a vector column, whose elements are rounded to `float32`, and the
+//! canonical text of a UUID or `jsonb`.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

@@ -1,7 +1,7 @@
-//! What the fuzz targets call, and a test with a seed in every run: one function for each way in.
+//! Entry points of the fuzz targets, and of a seeded test. They panic when an invariant is broken, so
+//! production code never calls them.
 //!
-//! It must not be called in production: it panics when a promise is broken, which is how a search finds that. Invariant:
-//! each function says whether it took the bytes, and rows that it took are the same once they were written and read again.
+//! Each returns whether it accepted the bytes. Accepted rows are unchanged by writing and reading them.
 
 use alluvium_types as types;
 use alluvium_types::DataType as T;

@@ -1,7 +1,7 @@
 //! The body of an entry: one encapsulated Arrow record batch without its schema, which its version names.
 //!
-//! It must not compress, skip validation, or copy a buffer that is aligned. Invariant: every part of a body
-//! starts at a multiple of 64 bytes.
+//! It is uncompressed, and always validated. Every part starts at a multiple of 64 bytes, so an aligned
+//! buffer is not copied.
 
 use std::sync::Arc;
 

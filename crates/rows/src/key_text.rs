@@ -1,7 +1,6 @@
-//! Keys as people type and read them.
+//! The text of keys, as users type and read it.
 //!
-//! It must not round what was typed to something else that exists. Invariant: `parse(describe(key))` is the
-//! key again.
+//! Parsing never rounds, and `parse(describe(key))` is the key again.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

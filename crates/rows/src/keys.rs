@@ -1,7 +1,7 @@
-//! The keys of rows, as the bytes by which tombstones and upserts name them.
+//! The encoding of keys, by which tombstones and upserts name rows.
 //!
-//! It must not accept a NULL as a key, or turn two different keys into the same bytes. Invariant: a key's
-//! bytes depend on its values alone, never on the representation of its column.
+//! It refuses NULL, and gives different keys different bytes. Those depend on the values alone, never
+//! on the representation of a column.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

@@ -1,8 +1,8 @@
-//! What IPC metadata claims, checked against the bytes that are there before Arrow believes it.
+//! Validates IPC metadata against the bytes of its message, before Arrow reads it.
 //!
-//! Arrow's reader panics on offsets out of range and on short null masks, and allocates what a compressed
-//! buffer says it holds. It must not get to see such metadata. Invariant: after [`check`], every buffer lies
-//! in the body, every mask covers its node, and the counts are exactly what the schema needs.
+//! Arrow's reader panics on offsets out of range and on short null masks, and allocates the size that a
+//! compressed buffer claims. After [`check`], every buffer lies in the body, every mask covers its node,
+//! and the counts are exactly those of the schema.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

@@ -1,8 +1,8 @@
-//! How long an LZ4 frame is once decompressed, found by walking its tokens.
+//! The decompressed length of an LZ4 frame, computed from its tokens without any allocation.
 //!
-//! Arrow trusts a buffer's claimed length for the first allocation only, and then decompresses as far as the
-//! frame goes. It must not allocate or decompress here. Invariant: a length that is returned is exactly what
-//! a decoder yields; a damaged frame yields none, or fails in the decoder within that length.
+//! Arrow trusts a buffer's claimed length for the first allocation only, and then decompresses the whole
+//! frame. The length is exactly what a decoder yields. A corrupt frame has none, or fails in the decoder
+//! within that length.
 
 const MAGIC: [u8; 4] = 0x184d_2204_u32.to_le_bytes();
 const STORED_BIT: u32 = 1 << 31;

@@ -1,7 +1,6 @@
-//! Between Arrow's schemas and the log's: one type per meaning, field ids as Parquet metadata.
+//! Converts between Arrow's schemas and the log's: one type per meaning, field ids as Parquet metadata.
 //!
-//! It must not accept a type that it cannot give back. Invariant: `from_arrow(to_arrow(s))` is `s` but for
-//! its field ids.
+//! It accepts only types that it can convert back: `from_arrow(to_arrow(s))` is `s` but for its field ids.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

@@ -1,6 +1,6 @@
-//! How large rows are: as they lie, and as they would be once encodings that share values are undone.
+//! The size of rows, as they are encoded and with shared values expanded.
 //!
-//! It must not allocate in proportion to what it measures. Invariant: sums saturate, they never wrap.
+//! Measuring allocates nothing in proportion to the rows, and sums saturate.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

@@ -1,7 +1,4 @@
-//! Large batches cut into pieces that one entry each can carry.
-//!
-//! It must not reorder rows. Invariant: the pieces' rows, one after the other, are the batch's rows, and
-//! every body fits its limit.
+//! Splits a large batch into slices that each fit in one log entry. The rows keep their order.
 
 use alluvium_types::KeyBlock;
 use alluvium_types::limits::{BATCH_ROWS_MAX, BODY_BYTES_MAX};

@@ -1,7 +1,7 @@
-//! Arrow streams and files as clients send them: bytes from outside, decoded within a memory budget.
+//! Decodes the Arrow streams and files of clients within a memory budget.
 //!
-//! It must not panic, believe a length, or return fewer rows than were sent: a stream without its end marker
-//! is truncated. Invariant: before anything is allocated, it was charged to the budget.
+//! The input is untrusted: each allocation is charged to the budget first, and nothing panics. A stream
+//! without its end marker is an error, so that no row is lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

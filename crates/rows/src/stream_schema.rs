@@ -1,7 +1,7 @@
-//! The schema message of a client's stream, read without Arrow's own conversion, which panics on damage.
+//! Reads the schema message of a client's stream. Arrow's own conversion panics on corrupt input.
 //!
-//! It must not accept a type that no column can take. Invariant: a dictionary is at the top level only,
-//! and of values without children.
+//! It accepts only the types of columns. A dictionary is at the top level, and has values without
+//! children.
 
 use std::sync::Arc;
 

@@ -33,10 +33,10 @@ mod typing;
 mod volatile;
 
 pub use bind::text_search::DECLARED_TYPE;
-pub use bind::writes::{ASSIGN, WriteOptions, bind_write, column_named, keeps_digits, write_in};
+pub use bind::writes::{ASSIGN, WriteOptions, bind_write, column_named, write_in};
 pub use bind::{
-    Bound, CatalogType, IN_DIALECT, Options, Reading, SINGLE_VALUE, StarExpansion, bind_expr,
-    bind_query, is_binary_collation, is_set_function, postgres_name,
+    Bound, CatalogType, IN_DIALECT, Options, Reading, StarExpansion, bind_expr, bind_query,
+    is_binary_collation, is_set_function, postgres_name,
 };
 pub use catalog::{
     Argument, Callee, Catalog, Definition, FunctionKind, Intermediate, Signature, Table,
@@ -51,9 +51,7 @@ pub use expr::{
 pub use internal::{Internal, Rounding};
 pub use rel::{Aggregate, Computed, JoinKind, Op, Rel, Sharing};
 pub use sql_type::{SqlType, any_vector, is_vector};
-pub use types::{
-    NUMERIC_SCALE, UNSIZED_NUMERIC, declared_type, field_of, format_named, postpone_rounding,
-};
+pub use types::{NUMERIC_SCALE, UNSIZED_NUMERIC, declared_type, field_of, format_named};
 pub use typing::{
     has_other_text, local_zone, operator_function, positional, with_floats_as_text, zone_named_by,
 };

@@ -3,6 +3,7 @@
 //! Invariant INV-Q1: names are folded here and nowhere else: an exact match wins, else the only one
 //! that differs in case; a quoted name matches exactly.
 
+pub mod assignment;
 pub mod calls;
 pub mod check;
 mod folding;

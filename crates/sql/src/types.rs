@@ -6,7 +6,7 @@ use std::sync::Arc;
 use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, TimeUnit};
 use sqlparser::ast::{
-    self, ArrayElemTypeDef, CharacterLength, DataType as Name, ExactNumberInfo, TimezoneInfo,
+    ArrayElemTypeDef, CharacterLength, DataType as Name, ExactNumberInfo, TimezoneInfo,
 };
 
 use crate::error::{Result, invalid, unsupported};
@@ -98,35 +98,12 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
 
 /// The precision and the scale that stand for those of `numeric` in a cast whose result is stored in
 /// a column without a size. The write then finds the places that it has to round.
-const UNROUNDED_SIZE: (u8, i8) = (76, 48);
+pub(crate) const UNROUNDED_SIZE: (u8, i8) = (76, 48);
 
 /// Returns the target of a cast to `numeric` or `numeric[]` with [`UNROUNDED_SIZE`].
 pub(crate) fn unrounded_numeric(own: &DataType) -> DataType {
     let wide = DataType::Decimal256(UNROUNDED_SIZE.0, UNROUNDED_SIZE.1);
     if own.is_list() { DataType::new_list(wide, true) } else { wide }
-}
-
-/// As [`unrounded_numeric`], for the SQL of a value that is stored in a column of a declared type.
-pub fn postpone_rounding(value: &mut ast::Expr, declared: Option<&String>) {
-    match value {
-        _ if declared.is_none_or(|it| it != UNSIZED_NUMERIC) => {}
-        ast::Expr::Nested(inner) => postpone_rounding(inner, declared),
-        ast::Expr::Cast { data_type, .. }
-            if declared_type(data_type).ok().flatten().as_ref() == declared =>
-        {
-            let size = ExactNumberInfo::PrecisionAndScale(
-                UNROUNDED_SIZE.0.into(),
-                UNROUNDED_SIZE.1.into(),
-            );
-            match data_type {
-                Name::Array(ArrayElemTypeDef::SquareBracket(element, _)) => {
-                    **element = Name::Numeric(size)
-                }
-                scalar => *scalar = Name::Numeric(size),
-            }
-        }
-        _ => {}
-    }
 }
 
 pub(crate) fn as_element(field: &Field) -> FieldRef {

@@ -81,11 +81,11 @@ impl Blob {
     }
 }
 
-/// Returns the location of a dataset that moves into a bucket: a place within it that no dataset had before. `drawn` is a new number for each
-/// try.
+/// Returns a new location within a bucket, for a dataset that moves there. Each attempt passes
+/// another `random` number.
 #[must_use]
-pub fn location_in(bucket: &str, drawn: u64) -> String {
-    format!("{bucket}/{drawn:016x}")
+pub fn location_in(bucket: &str, random: u64) -> String {
+    format!("{bucket}/{random:016x}")
 }
 
 /// Returns the bucket that a location is in: itself, or what [`location_in`] was given.

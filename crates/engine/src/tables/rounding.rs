@@ -48,8 +48,8 @@ impl Tables {
             };
             let alluvium_types::DataType::Decimal128(_, places) = *element else { return None };
             let own = DataType::Decimal128(38, places);
-let data_type = if is_array { DataType::new_list(own, true) } else { own };
-Some(UnsizedColumn { name: it.name.clone(), places, data_type })
+            let data_type = if is_array { DataType::new_list(own, true) } else { own };
+            Some(UnsizedColumn { name: it.name.clone(), places, data_type })
         }));
         if !columns.is_empty() {
             let declared = catalog::declared_types(view, &Object::Dataset(target.record.dataset))?;

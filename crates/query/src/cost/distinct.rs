@@ -12,12 +12,11 @@ use datafusion::parquet::arrow::async_reader::{
 use futures::TryStreamExt as _;
 use xxhash_rust::xxh3::xxh3_64;
 
+use alluvium_scan::cache::footers::FOOTER_HINT_BYTES;
+use alluvium_scan::cache::sketches::{HASHES, Sample};
+use alluvium_scan::table::DatasetTable;
 use alluvium_state_machine::record::FileRecord;
 use alluvium_types::Field;
-
-use crate::cache::footers::FOOTER_HINT_BYTES;
-use crate::cache::sketches::{HASHES, Sample};
-use crate::scan::DatasetTable;
 
 /// The files of a table that are sampled, and the rows of each.
 const FILES_MAX: usize = 4;

@@ -12,11 +12,12 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursio
 use datafusion::common::{Column, DFSchema, ExprSchema as _, JoinType};
 use datafusion::logical_expr::{Aggregate, Expr, GroupingSet, Join, LogicalPlan, Projection};
 
+use alluvium_scan::spill::is_forced;
+
 use super::estimate::Estimate;
 use super::failures::never_fails;
 use super::stages::split;
 use super::tables::Tables;
-use crate::spill::is_forced;
 
 /// Costs are multiples of that of hashing or copying one number.
 const TEXT_COST: f64 = 3.0;

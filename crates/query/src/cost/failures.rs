@@ -5,7 +5,7 @@ use datafusion::common::tree_node::TreeNode as _;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator};
 
-use crate::semantics::is_comparison;
+use alluvium_semantics::corrections::is_comparison;
 
 /// Ten billion decimals of this precision have a sum of 128 bits.
 const SUMMED_DIGITS_MAX: u8 = 28;

@@ -19,9 +19,9 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::PhysicalPlanner as _;
 
-use crate::cancellation::check_cancelled;
-use crate::lower::inlining::optional;
-use crate::lower::shared::physical_planner;
+use alluvium_relations::lower::inlining::optional;
+use alluvium_relations::lower::shared::physical_planner;
+use alluvium_semantics::cancellation::check_cancelled;
 use estimate::Estimate;
 use join_order::JoinGraph;
 use tables::Tables;
@@ -57,7 +57,7 @@ impl QueryPlanner for CostPlanner {
     ) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let plan =
             by_cost(plan.clone(), state.config_options(), state.config().get_extension()).await?;
-        let plan = crate::semantics::with_kernels(plan)?;
+        let plan = alluvium_semantics::corrections::with_kernels(plan)?;
         physical_planner().create_physical_plan(&plan, state).await
     }
 }

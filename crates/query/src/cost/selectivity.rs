@@ -5,8 +5,9 @@ use datafusion::common::ScalarValue;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 
+use alluvium_semantics::corrections::without_key;
+
 use super::estimate::Estimate;
-use crate::semantics::without_key;
 
 /// Of a condition about which nothing is known.
 pub(super) const UNKNOWN: f64 = 1.0 / 3.0;

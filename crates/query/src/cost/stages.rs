@@ -18,7 +18,7 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::Column;
 
-use crate::memory::long_values::may_be_long;
+use alluvium_scan::memory::long_values::may_be_long;
 
 /// The functions whose states are about as large as their result, and can be merged in any order.
 const MERGEABLE: [&str; 8] =

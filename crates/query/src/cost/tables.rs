@@ -10,15 +10,15 @@ use datafusion::error::Result as PlanResult;
 use datafusion::functions_table::generate_series::{GenerateSeriesTable, GenericSeriesState};
 use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 
+use alluvium_relations::view::ViewTable;
+use alluvium_relations::view::query::QueryViewTable;
+use alluvium_scan::table::DatasetTable;
+use alluvium_semantics::cancellation::check_cancelled;
 use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{DatasetKey, Field, LogIndex, StatValue};
 
 use super::distinct::distinct_values;
 use super::estimate::{ColumnEstimate, Estimate};
-use crate::cancellation::check_cancelled;
-use crate::scan::DatasetTable;
-use crate::view::ViewTable;
-use crate::view::query::QueryViewTable;
 
 /// The rows of a system table, a table function or the work table of a recursion.
 const OTHER_ROWS: f64 = 1_000.0;

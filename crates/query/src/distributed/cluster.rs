@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use futures::future::BoxFuture;
 use tokio::sync::Semaphore;
 
+use alluvium_scan::metrics::Events;
+use alluvium_semantics::error::Error;
+use alluvium_semantics::mode::Distribution;
 use alluvium_types::LogIndex;
 
 use super::run::Run;
-use crate::error::Error;
-use crate::metrics::Events;
-use crate::mode::Distribution;
 
 /// A gRPC request between the nodes of a query.
 pub type Request = http::Request<tonic::body::Body>;

@@ -19,19 +19,20 @@ use futures::{StreamExt as _, future, stream};
 use tokio::time::timeout;
 use tonic::Status;
 
+use alluvium_scan::exchange::Nodes;
+use alluvium_scan::memory::feed::rows_of;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::sql::Statement;
+use alluvium_scan::table::shares::is_scan;
+use alluvium_semantics::error::{Error, find};
+use alluvium_semantics::mode::Distribution;
+
 use super::cluster::{Cluster, Hub};
 use super::eligibility::{gains, tables_of};
 use super::planned::Planned;
 use super::protocol::{Enlisted, Offer, Terms, encode, receive};
 use super::run::Run;
 use super::{Plan, stages};
-use crate::error::{Error, find};
-use crate::exchange::Nodes;
-use crate::memory::feed::rows_of;
-use crate::mode::Distribution;
-use crate::scan::shares::is_scan;
-use crate::scope::QueryScope;
-use crate::sql::Statement;
 
 /// How much longer than the coordinator a member may take to plan, with `auto` and with `on`.
 const PLAN_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
@@ -54,7 +55,7 @@ impl Coordinator {
         let cluster = Arc::clone(hub.cluster.get()?);
         let setting = scope.pending.distribution.unwrap_or_else(|| *hub.setting());
         // An offer has no text style, so a worker would plan another query.
-        let is_portable = scope.mode.style == crate::mode::TextStyle::default();
+        let is_portable = scope.mode.style == alluvium_semantics::mode::TextStyle::default();
         (is_portable && setting != Distribution::Off).then(|| Self {
             hub: Arc::clone(hub),
             cluster,

@@ -11,12 +11,13 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 
+use alluvium_relations::view::ViewTable;
+use alluvium_relations::view::query::QueryViewTable;
+use alluvium_scan::table::{DatasetTable, shares};
+
 use super::Plan;
 use super::placement::reads_subquery;
 use crate::join::JoinSpec;
-use crate::scan::{DatasetTable, shares};
-use crate::view::ViewTable;
-use crate::view::query::QueryViewTable;
 
 /// The rows for each thread of the coordinator from which other nodes save more than they cost.
 const ROWS_PER_THREAD_MIN: u64 = 1_000_000;

@@ -6,9 +6,8 @@ use std::sync::{Mutex, PoisonError};
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
 
+use alluvium_semantics::error::{Error, find};
 use alluvium_types::ErrorKind;
-
-use crate::error::{Error, find};
 
 const MARK: &str = "alluvium";
 /// An error travels in a trailer, whose size HTTP/2 limits.

@@ -22,13 +22,14 @@ use datafusion::physical_plan::{
     ExecutionPlanProperties as _, Partitioning, displayable, with_new_children_if_necessary,
 };
 
+use alluvium_scan::exchange::{ExchangeExec, Link, Nodes, Routing};
+use alluvium_scan::stats::QueryStats;
+use alluvium_scan::table::shares;
+
 use super::Plan;
 use super::stages::CoordinatorExec;
 use crate::cost::join_sizes::JoinSizes;
-use crate::exchange::{ExchangeExec, Link, Nodes, Routing};
 use crate::join::{JoinSpec, TABLE_ROW_BYTES};
-use crate::scan::shares;
-use crate::stats::QueryStats;
 
 /// The operators whose output for a partition does not depend on the node that has the others.
 const BY_PARTITION: [&str; 13] = [

@@ -9,14 +9,15 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::analyze::AnalyzeExec;
 use datafusion::physical_plan::displayable;
 
+use alluvium_scan::exchange::Nodes;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::table::shares::{Divisible, sources_of};
+
 use super::Plan;
 use super::eligibility::tables_of;
 use super::placement::Placement;
 use super::protocol::Terms;
 use crate::cost::join_sizes::JoinSizes;
-use crate::exchange::Nodes;
-use crate::scan::shares::{Divisible, sources_of};
-use crate::scope::QueryScope;
 
 pub(crate) struct Planned {
     /// The operator of `EXPLAIN ANALYZE` above the query, if there is one.

@@ -3,7 +3,7 @@
 //! | coordinator | member |
 //! |---|---|
 //! | an [`Offer`] | the fingerprint of its plan |
-//! | the nodes of the query | its [`Share`](crate::stats::Share): at once, and then periodically |
+//! | the nodes of the query | its [`Share`](alluvium_scan::stats::Share): at once, and then periodically |
 //! | the end of the request | its final share |
 //!
 //! The member works on the query for as long as the call is open.
@@ -15,12 +15,12 @@ use bincode::{Decode, Encode};
 use futures::channel::mpsc;
 use tonic::{Status, Streaming};
 
+use alluvium_scan::memory::batch_split::{PARTITION_BYTES, batch_rows};
+use alluvium_sql::parser::Literal;
 use alluvium_types::{LogIndex, Rights, UserName, codec};
 
 use super::cluster::Cluster;
 use super::transport::channel;
-use crate::memory::batch_split::{PARTITION_BYTES, batch_rows};
-use alluvium_sql::parser::Literal;
 
 /// Beside the methods of the library's service.
 pub(crate) const ENLIST_PATH: &str = "/worker.WorkerService/Enlist";
@@ -108,6 +108,6 @@ impl Enlisted {
         self.requests
             .try_send(encode(&nodes)?)
             .map_err(|error| Status::unavailable(error.to_string()))?;
-        receive::<crate::stats::Share>(&mut self.responses).await.map(drop)
+        receive::<alluvium_scan::stats::Share>(&mut self.responses).await.map(drop)
     }
 }

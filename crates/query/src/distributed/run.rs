@@ -24,21 +24,22 @@ use datafusion_distributed::{
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, future, stream};
 use uuid::Uuid;
 
+use alluvium_relations::lower::shared;
+use alluvium_scan::exchange::{ExchangeExec, Link, Nodes, Routing};
+use alluvium_scan::memory::context_of;
+use alluvium_scan::memory::feed::rows_of;
+use alluvium_scan::request::CancelToken;
+use alluvium_scan::stats::{QueryStats, Share};
+use alluvium_scan::table::shares;
+use alluvium_semantics::error::Error;
+
 use super::cluster::{Cluster, Hub};
 use super::protocol::REPORT_EVERY;
 use super::stages::StageCodec;
 use super::transport::{Resolver, url_of};
 use super::{Plan, failure};
-use crate::error::Error;
-use crate::exchange::{ExchangeExec, Link, Nodes, Routing};
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::planning_thread::on_planning_thread;
-use crate::lower::shared;
-use crate::memory::context_of;
-use crate::memory::feed::rows_of;
-use crate::request::CancelToken;
-use crate::scan::shares;
-use crate::stats::{QueryStats, Share};
 
 /// Each stage takes two streams of a connection.
 const STAGES_MAX: usize = 128;

@@ -22,10 +22,11 @@ use datafusion_proto::physical_plan::PhysicalExtensionCodec;
 use futures::stream;
 use uuid::Uuid;
 
+use alluvium_scan::exchange::Routing;
+use alluvium_scan::memory::feed::rows_of;
+
 use super::Plan;
 use super::run::{Run, ended};
-use crate::exchange::Routing;
-use crate::memory::feed::rows_of;
 
 /// Returns the library's plan for a stage and those below it.
 pub(super) fn skeleton(run: &Arc<Run>, stage: usize) -> PlanResult<Plan> {

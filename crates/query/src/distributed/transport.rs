@@ -18,10 +18,11 @@ use futures::{StreamExt as _, TryStreamExt as _, future};
 use http::{HeaderMap, HeaderValue};
 use url::Url;
 
+use alluvium_semantics::error::Error;
+
 use super::cluster::{Cluster, Request};
 use super::failure;
 use super::protocol::{BUILD_HEADER, QUERY_HEADER};
-use crate::error::Error;
 
 /// Returns the name by which the library knows a node.
 pub(super) fn url_of(node: u64) -> Url {

@@ -4,16 +4,16 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use alluvium_scan::activity::registry::{Registration, RunningQuery, shown};
+use alluvium_scan::activity::statistics::StatementTimer;
+use alluvium_scan::metrics::{DONE, Timings};
+use alluvium_scan::request::CancelToken;
+use alluvium_scan::sql::Statement;
+use alluvium_scan::stats::QueryStats;
+use alluvium_semantics::error::Error;
 use alluvium_types::{LogIndex, UserName};
 
 use super::QueryEngine;
-use crate::error::Error;
-use crate::exec::registry::{Registration, RunningQuery, shown};
-use crate::exec::statistics::StatementTimer;
-use crate::metrics::{DONE, Timings};
-use crate::request::CancelToken;
-use crate::sql::Statement;
-use crate::stats::QueryStats;
 
 /// A query in progress, as in `system.queries`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,22 +9,22 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{FutureExt as _, stream};
 
+use alluvium_relations::name_lookup::{TableOrView, qualify};
+use alluvium_scan::cache::statements::Key;
+use alluvium_scan::key_lookup::{Lookup, Miss};
+use alluvium_scan::request::QueryRequest;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::cancellation::CancelOnDrop;
 use alluvium_sql::parser::Template;
 use alluvium_state_machine::catalog::declared_types;
 use alluvium_types::Object;
 
 use super::QueryEngine;
-use crate::cache::statements::Key;
-use crate::cancellation::CancelOnDrop;
 use crate::exec::runner;
-use crate::key_lookup::{Lookup, Miss};
 use crate::keyed::{KeyFilter, KeyUpdate, KeyWrite, NamedKey, filter_of};
-use crate::name_lookup::{TableOrView, qualify};
 use crate::plan::row_plan::RowPlan;
-use crate::request::QueryRequest;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use crate::sql::Statement;
 use crate::statement::describe::Described;
 
 /// What a lookup that reads files takes of the memory of streaming queries.
@@ -198,7 +198,7 @@ fn cache_key<T: Any>(
     if !scope.mode.is_postgresql() {
         return Some(key);
     }
-    let key = key.and(&scope.table_oids.source(table, scope).ok()?);
+    let key = key.and(&scope.source_oid(table).ok()?);
     let (view, table) = (scope.sources.view.as_ref(), Object::Dataset(table.key()));
     Some(key.and(&declared_types(view, &table).ok()?))
 }

@@ -2,11 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
+use alluvium_scan::metrics::{CacheBytes, CacheReads};
+use alluvium_semantics::error::Error;
 use alluvium_storage::CacheUsage;
 
 use super::QueryEngine;
-use crate::error::Error;
-use crate::metrics::{CacheBytes, CacheReads};
 
 impl QueryEngine {
     /// Returns the hits and misses of pinned files, results and the disk cache.
@@ -48,7 +48,7 @@ impl QueryEngine {
     /// A fault of the metadata.
     pub fn release(&self) -> Result<(), Error> {
         let view = self.planner.sources.view.as_ref();
-        self.delta_rows.evict_unused();
+        self.log_rows.evict_unused();
         self.file_statistics.evict_unused();
         self.footers.evict_unused();
         self.key_caches.evict_unused();
@@ -63,7 +63,7 @@ impl QueryEngine {
     /// # Errors
     /// If the metadata cannot be read.
     pub fn clear_caches(&self) -> Result<(), Error> {
-        self.delta_rows.clear();
+        self.log_rows.clear();
         self.file_statistics.clear();
         self.footers.clear();
         self.key_caches.clear();

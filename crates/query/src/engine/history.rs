@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use alluvium_relations::changes::cursor::{FeedCursor, followed};
+use alluvium_relations::name_lookup::{TableOrView, table_not_found};
+use alluvium_semantics::error::Error;
 use alluvium_state_machine::OnBranch;
 use alluvium_types::{DatasetKey, LogIndex, Rights};
 
 use super::QueryEngine;
-use crate::changes::cursor::{FeedCursor, followed};
-use crate::error::Error;
-use crate::name_lookup::{TableOrView, table_not_found};
 
 impl QueryEngine {
     /// Returns an engine that reads the tables of a branch; `None` is the main one.

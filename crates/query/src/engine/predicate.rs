@@ -1,22 +1,22 @@
 //! Resolves the condition of a `DELETE` to the keys that it matches.
 
-use crate::sql::Statement;
 use std::sync::Arc;
 use std::time::Duration;
 
+use alluvium_scan::metrics::DONE;
+use alluvium_scan::request::QueryRequest;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::snapshot::uncommitted::Pending;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::Error;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::{LogIndex, Rights, UserName};
 
 use super::QueryEngine;
-use crate::error::Error;
 use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::runner;
 use crate::exec::stream::Limits;
-use crate::metrics::DONE;
-use crate::request::QueryRequest;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use crate::snapshot::uncommitted::Pending;
 use crate::statement::delete_keys::{self, ResolvedKeys};
 
 impl QueryEngine {

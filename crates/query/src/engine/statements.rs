@@ -1,18 +1,19 @@
 //! Analyzes statements against the catalog, without running them.
 
-use crate::scope::QueryScope;
-use crate::sql::Statement;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alluvium_types::{Constraint, LogIndex, Rights, Role, Schema};
 use futures::FutureExt as _;
 
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::uncommitted::Pending;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::cancellation::CancelOnDrop;
+use alluvium_semantics::error::Error;
+use alluvium_types::{Constraint, LogIndex, Rights, Role, Schema};
+
 use super::QueryEngine;
-use crate::cancellation::CancelOnDrop;
-use crate::error::Error;
 use crate::plan::formula::Formula;
-use crate::snapshot::uncommitted::Pending;
 use crate::statement::Change;
 use crate::statement::describe::Described;
 
@@ -52,12 +53,12 @@ impl QueryEngine {
         if let Some(described) = key.as_ref().and_then(|key| self.planner.statements.get(key)) {
             return Ok(Described::clone(&described));
         }
-        let lane = self.lane_of(&sql);
+        let pool = self.pool_of(&sql);
         let memory_bytes = self.config.memory_bytes;
         let _stop = CancelOnDrop(scope.stop.clone());
         let work =
             move || async move { Box::pin(planner.describe(&sql, &scope, memory_bytes)).await };
-        let described = self.plan(lane, work).boxed().await?;
+        let described = self.plan(pool, work).boxed().await?;
         if let Some((key, columns)) = key.zip(described.columns.as_ref()) {
             let bytes = columns.fields().size() + size_of_val(&*described.parameters);
             self.planner.statements.put(key, described.clone(), bytes);
@@ -96,9 +97,9 @@ impl QueryEngine {
         if pending.zone.is_some() {
             sql.sql().require_offsets()?;
         }
-        let lane = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
+        let pool = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
         let _stop = CancelOnDrop(scope.stop.clone());
-        self.plan(lane, move || async move {
+        self.plan(pool, move || async move {
             Box::pin(planner.change(&sql, sql.sql().parse()?, &scope, memory_bytes)).await
         })
         .boxed()

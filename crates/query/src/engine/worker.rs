@@ -11,24 +11,25 @@ use tokio::time::timeout;
 use tonic::{Status, Streaming};
 use tower::ServiceExt as _;
 
+use alluvium_scan::exchange::Nodes;
+use alluvium_scan::metrics::{DONE, Events};
+use alluvium_scan::request::QueryRequest;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::uncommitted::Pending;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::cancellation::{CancelFlag, CancelOnDrop};
+use alluvium_semantics::error::Error;
+use alluvium_semantics::mode::Distribution;
+
 use super::QueryEngine;
-use crate::cancellation::{CancelFlag, CancelOnDrop};
 use crate::distributed::cluster::{Cluster, Request, Response};
 use crate::distributed::planned::Planned;
 use crate::distributed::protocol::{
     BUILD_HEADER, Codec, ENLIST_PATH, Offer, QUERY_HEADER, REPORT_EVERY, encode, receive,
 };
 use crate::distributed::run::Run;
-use crate::error::Error;
-use crate::exchange::Nodes;
 use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::runner;
-use crate::metrics::{DONE, Events};
-use crate::mode::Distribution;
-use crate::request::QueryRequest;
-use crate::scope::QueryScope;
-use crate::snapshot::uncommitted::{Pending, SessionNames};
-use crate::sql::Statement;
 
 /// How long a query waits for the slot of one that is ending. It never queues: two coordinators
 /// could wait for each other.
@@ -94,7 +95,7 @@ impl QueryEngine {
             .clone()
             .into_worker_server();
         // The library starts its tasks on the runtime that calls it.
-        let spawner = Arc::clone(&self.lane.spawner);
+        let spawner = Arc::clone(&self.general.spawner);
         let Ok(response) = runner::run(spawner.as_ref(), service.oneshot(request).map(Ok).boxed())
             .await
             .map_err(refused)?;
@@ -129,7 +130,7 @@ impl QueryEngine {
             drop(responses.send(last).await);
         };
         let (work, handle) = work.remote_handle();
-        self.lane.spawner.task("query-worker", work.boxed());
+        self.general.spawner.task("query-worker", work.boxed());
         // The connection drops these, also while the query's threads are all busy.
         sent.inspect(move |_| {
             let _until_the_end = (&handle, &stop);
@@ -212,11 +213,8 @@ impl QueryEngine {
 
 fn request_of(offer: &Offer) -> QueryRequest {
     let mut pending = Pending::default();
-    pending.names = Arc::new(SessionNames {
-        settings: None,
-        search_path: offer.search_path.clone(),
-        database: offer.database.clone(),
-    });
+    let names = Arc::make_mut(&mut pending.names);
+    (names.search_path, names.database) = (offer.search_path.clone(), offer.database.clone());
     (pending.now_ms, pending.zone) = (offer.now_ms, offer.zone.as_deref().map(Arc::from));
     QueryRequest {
         pending: Arc::new(pending),

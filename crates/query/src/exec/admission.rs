@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::error::Error;
+use alluvium_semantics::error::Error;
 
 /// Bytes that one permit stands for: a share is rounded up to it.
 const UNIT_BYTES: usize = 64 * 1024;

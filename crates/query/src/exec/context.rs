@@ -6,7 +6,7 @@ use datafusion::execution::TaskContext;
 use datafusion::execution::context::SessionState;
 use datafusion::execution::runtime_env::RuntimeEnv;
 
-use crate::memory::context_of;
+use alluvium_scan::memory::context_of;
 
 /// Returns the memory pool, spill directory and stores of a query's session.
 pub(crate) fn runtime_of(state: &SessionState) -> RuntimeEnv {

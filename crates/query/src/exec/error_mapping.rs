@@ -9,11 +9,10 @@ use datafusion::common::SchemaError;
 use datafusion::error::DataFusionError;
 use object_store::path::Path;
 
+use alluvium_scan::stats::QueryStats;
+use alluvium_semantics::corrections::GUARDS;
+use alluvium_semantics::error::{Error, find, is_full, nearest};
 use alluvium_storage::{DataFileName, Error as StorageError};
-
-use crate::error::{Error, find, is_full, nearest};
-use crate::semantics::GUARDS;
-use crate::stats::QueryStats;
 
 /// Recovers what went wrong, while planning or while running.
 #[expect(clippy::wildcard_enum_match_arm, reason = "DataFusion's errors; the rest are bugs")]
@@ -91,7 +90,7 @@ fn deepen(own: Error, stats: &QueryStats) -> Error {
 fn storage_error(
     storage: &StorageError,
     stats: &QueryStats,
-) -> impl FnOnce(crate::error::SharedError) -> Error + use<> {
+) -> impl FnOnce(alluvium_semantics::error::SharedError) -> Error + use<> {
     let named = if let StorageError::Missing { bucket, key }
     | StorageError::BlockDamaged { bucket, key, .. }
     | StorageError::Length { bucket, key, .. }

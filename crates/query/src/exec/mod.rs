@@ -6,8 +6,6 @@ pub(crate) mod context;
 pub(crate) mod error_mapping;
 pub(crate) mod pacing;
 pub(crate) mod planning_thread;
-pub(crate) mod registry;
 pub(crate) mod runner;
 pub(crate) mod slot;
-pub(crate) mod statistics;
 pub(crate) mod stream;

@@ -20,7 +20,7 @@ use datafusion::logical_expr::{
     ScalarUDFImpl, Signature,
 };
 
-use crate::cancellation::check_cancelled;
+use alluvium_semantics::cancellation::check_cancelled;
 
 const FUNCTIONS: [&str; 11] = [
     "array_has_all",

@@ -13,9 +13,8 @@ use futures::executor::block_on;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use alluvium_semantics::error::Error;
 use alluvium_stdx::spawn::{StandBack, deep_thread, stand_back};
-
-use crate::error::Error;
 
 /// DataFusion's planner takes up to 130 KiB of stack for each level of a statement in a debug build. Pages
 /// that no statement reaches are never made.

@@ -15,12 +15,12 @@ use futures::future::{Either, select};
 use futures::{FutureExt, StreamExt, stream};
 use tokio::sync::{mpsc, oneshot};
 
+use alluvium_scan::request::unless_abandoned;
+use alluvium_semantics::cancellation::{CancelFlag, CancelOnDrop};
+use alluvium_semantics::error::Error;
 use alluvium_stdx::Spawner;
 
-use crate::cancellation::{CancelFlag, CancelOnDrop};
-use crate::error::Error;
 use crate::exec::slot::Slot;
-use crate::request::unless_abandoned;
 
 /// Batches that wait for their reader; the query waits when there are as many.
 const BATCHES_AHEAD: usize = 2;

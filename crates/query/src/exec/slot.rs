@@ -17,9 +17,10 @@ use futures::future::select;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
+use alluvium_scan::spill::spool::Spool;
+use alluvium_scan::spill::{Spill as _, SpillDirectory};
+
 use crate::exec::admission::{AdmissionQueue, MemoryPermit};
-use crate::spill::spool::Spool;
-use crate::spill::{Spill as _, SpillDirectory};
 
 /// What a plan is assumed to hold besides its reservations: readers, and batches on their way.
 const UNRESERVED_BYTES: usize = 2 * 1024 * 1024;

@@ -13,14 +13,14 @@ use datafusion::execution::SendableRecordBatchStream;
 use futures::{Future, Stream, StreamExt};
 use tokio::time::Sleep;
 
+use alluvium_scan::activity::registry::Registration;
+use alluvium_scan::metrics::DONE;
+use alluvium_scan::request::Cancelled;
+use alluvium_scan::stats::QueryStats;
+use alluvium_semantics::error::Error;
 use alluvium_types::LogIndex;
 
 use super::error_mapping::from_datafusion;
-use super::registry::Registration;
-use crate::error::Error;
-use crate::metrics::DONE;
-use crate::request::Cancelled;
-use crate::stats::QueryStats;
 
 /// A query's answer, batch by batch. Dropping it ends the query.
 pub struct QueryStream {

@@ -15,9 +15,10 @@ use datafusion::physical_plan::metrics::SpillMetrics;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use alluvium_scan::memory::feed::rows_of;
+use alluvium_scan::spill::threshold;
+
 use super::spec::build_bytes;
-use crate::memory::feed::rows_of;
-use crate::spill::threshold;
 
 /// The buckets of one pass. Each holds a file open.
 const FAN_OUT: usize = 16;

@@ -15,12 +15,13 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 
+use alluvium_scan::exchange::Link;
+use alluvium_scan::memory::feed::{Feed, prepaid, rows_of};
+
 use super::runtime_filter::RuntimeFilter;
 use super::spec::{JoinSpec, build_bytes};
 use super::spilled::SpilledJoin;
 use super::{BUILD_BYTES_MAX, Plan};
-use crate::exchange::Link;
-use crate::memory::feed::{Feed, prepaid, rows_of};
 
 /// A build side below this fraction of the quota may exceed it: spilling would save no memory.
 const SMALL_SHARE: usize = 8;

@@ -18,11 +18,12 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::{ExecutionPlan as _, with_new_children_if_necessary};
 
+use alluvium_scan::exchange::{ExchangeExec, Link, Routing};
+
 use super::Plan;
 use super::exec::JoinExec;
 use super::runtime_filter::{RuntimeFilter, RuntimeFilterExec};
 use super::spec::JoinSpec;
-use crate::exchange::{ExchangeExec, Link, Routing};
 
 /// The operators that return the rows of all their inputs unchanged.
 const TRANSPARENT: [&str; 9] = [

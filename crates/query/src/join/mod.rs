@@ -9,9 +9,9 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryPool};
 use datafusion::physical_plan::ExecutionPlan;
-
-use crate::spill::threshold;
 use exec::JoinExec;
+
+use alluvium_scan::spill::threshold;
 pub(crate) use spec::{JoinSpec, TABLE_ROW_BYTES};
 
 mod buckets;

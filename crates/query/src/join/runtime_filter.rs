@@ -19,8 +19,9 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use datafusion_functions_aggregate_common::min_max::{MaxAccumulator, MinAccumulator};
 use futures::{StreamExt as _, TryStreamExt as _, future};
 
+use alluvium_scan::memory::feed::rows_of;
+
 use super::Plan;
-use crate::memory::feed::rows_of;
 
 /// With one hash function, at most 6% of the other keys pass.
 const BITS_PER_KEY: usize = 16;

@@ -22,11 +22,12 @@ use datafusion::physical_plan::{ExecutionPlan as _, ExecutionPlanProperties as _
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
+use alluvium_scan::memory::feed::{Feed, prepaid, rows_of};
+use alluvium_scan::spill::threshold;
+
 use super::buckets::{Bucket, groups, partition};
 use super::spec::{JoinSpec, build_bytes};
 use super::{BUILD_BYTES_MAX, Plan};
-use crate::memory::feed::{Feed, prepaid, rows_of};
-use crate::spill::threshold;
 
 /// The blocks of all partitions of a join take this fraction of the query's memory.
 const BLOCK_SHARE: usize = 8;

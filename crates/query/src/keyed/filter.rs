@@ -9,13 +9,13 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use alluvium_rows::formatted::canonical_text;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::Error;
 use alluvium_sql::parser::{Constant, Sql, Template};
 use alluvium_sql::syntax::{Relation, exact, has_subquery, precedence};
 use alluvium_types::{DataType, KeyValue, Schema, TextFormat, encode_key};
 
 use super::names::{self, Name};
-use crate::error::Error;
-use crate::sql::Statement;
 
 /// `column = constant` or `column = constant::type`.
 #[derive(Debug)]

@@ -9,12 +9,12 @@ use datafusion::sql::sqlparser::ast::{
     OnConflictAction, OnInsert, Query, SetExpr, TableObject, Values,
 };
 
+use alluvium_semantics::mode::SqlMode;
 use alluvium_sql::parser::{Constant, Template};
 use alluvium_sql::syntax::{Relation, is_main, normalized};
 
 use super::names::only;
 use super::values::values;
-use crate::mode::SqlMode;
 
 /// An `INSERT` of constant rows, optionally with an `ON CONFLICT` clause that makes it an upsert.
 #[derive(Debug, Clone)]

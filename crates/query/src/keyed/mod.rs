@@ -11,10 +11,9 @@ use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast;
 
+use alluvium_scan::cache::statements::{Key, StatementCache};
+use alluvium_scan::sql::Statement;
 use alluvium_sql::parser::{self, ParsedQuery, Template};
-
-use crate::cache::statements::{Key, StatementCache};
-use crate::sql::Statement;
 
 mod filter;
 mod insert;
@@ -47,7 +46,7 @@ enum Pattern {
 
 impl Pattern {
     fn of(template: &Template<'_>, cache: &StatementCache) -> Option<Self> {
-        let key = Key::<Option<Self>>::new().and(template);
+        let key = Key::<Option<Self>>::default().and(template);
         if let Some(cached) = cache.get(&key) {
             return Option::clone(&cached);
         }

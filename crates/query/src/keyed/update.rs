@@ -7,6 +7,7 @@ use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType as ArrowType, Int64Type};
 use datafusion::sql::sqlparser::ast::{Assignment, AssignmentTarget, BinaryOperator, Expr, Update};
 
+use alluvium_semantics::mode::SqlMode;
 use alluvium_sql::parser::{Constant, Template};
 use alluvium_sql::syntax::is_main;
 use alluvium_types::Schema;
@@ -14,7 +15,6 @@ use alluvium_types::Schema;
 use super::filter::KeyFilter;
 use super::names::{self, Name};
 use super::values::values;
-use crate::mode::SqlMode;
 
 /// An `UPDATE` of one key that assigns constants, or adds whole numbers to integer columns.
 #[derive(Debug, Clone)]

@@ -8,9 +8,8 @@ use datafusion::arrow::array::{ArrayRef, BooleanArray, Int64Array, NullArray, St
 use datafusion::arrow::datatypes::DataType;
 
 use alluvium_rows::cast::{Loss, cast, loss};
+use alluvium_semantics::mode::SqlMode;
 use alluvium_sql::parser::Constant;
-
-use crate::mode::SqlMode;
 
 /// Builds one column, if its constants are all of one kind. `DEFAULT` is NULL.
 pub(super) fn values(constants: &[&Constant], to: &DataType, mode: &SqlMode) -> Option<ArrayRef> {
@@ -48,7 +47,8 @@ pub(super) fn values(constants: &[&Constant], to: &DataType, mode: &SqlMode) -> 
 /// Returns whether a column holds some numbers as they are. Otherwise, the write may need a
 /// warning.
 fn is_exact(texts: &StringArray, to: &DataType) -> bool {
-    !matches!(to, DataType::Decimal128(38, _) | DataType::List(_)) || loss(texts, to) == Loss::Nothing
+    !matches!(to, DataType::Decimal128(38, _) | DataType::List(_))
+        || loss(texts, to) == Loss::Nothing
 }
 
 fn is_null(constant: &Constant) -> bool {

@@ -7,15 +7,14 @@ use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::ExplainOption;
 
+use alluvium_relations::lower::{self, Lowered, Origin};
+use alluvium_relations::schemas;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::snapshot::uncommitted::IntermediateTable;
+use alluvium_scan::sql::{Part, Statement};
 use alluvium_sql::statement::Plan;
 use alluvium_sql::{Columns, Op};
-
-use crate::lower::{self, Lowered, Origin};
-use crate::schemas;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use crate::snapshot::uncommitted::IntermediateTable;
-use crate::sql::{Part, Statement};
 
 /// What the plans of one statement have in common.
 pub(crate) struct Binding {

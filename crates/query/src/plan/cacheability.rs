@@ -5,8 +5,8 @@ use datafusion::datasource::source_as_provider;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, Signature, Volatility};
 
-use crate::scan::DatasetTable;
-use crate::view::ViewTable;
+use alluvium_relations::view::ViewTable;
+use alluvium_scan::table::DatasetTable;
 
 /// Says whether a question has the same answer whenever it is asked about the same state: it reads datasets and views alone, and
 /// calls nothing whose value depends on when or by whom it is called.

@@ -7,18 +7,17 @@ use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::TableProvider;
 use datafusion::error::Result as PlanResult;
 
+use alluvium_relations::changes::ChangesTable;
+use alluvium_relations::condition::with_declared_types;
+use alluvium_relations::lower::result::with_output_names;
+use alluvium_relations::lower::{Lowered, TableColumns, whole_table};
+use alluvium_relations::search::functions::SearchTable;
+use alluvium_relations::view::query::QueryViewTable;
+use alluvium_relations::view::{ViewTable, stored_format};
+use alluvium_scan::table::DatasetTable;
+use alluvium_semantics::error::Error;
 use alluvium_sql::SqlType;
 use alluvium_types::Dialect;
-
-use crate::changes::ChangesTable;
-use crate::condition::with_declared_types;
-use crate::error::Error;
-use crate::lower::result::with_output_names;
-use crate::lower::{Lowered, TableColumns, whole_table};
-use crate::scan::DatasetTable;
-use crate::search::functions::SearchTable;
-use crate::view::query::QueryViewTable;
-use crate::view::{ViewTable, stored_format};
 
 /// Returns the columns of the result of a lowered plan, without running it.
 pub(crate) fn result_columns(lowered: &Lowered, dialect: Dialect) -> SchemaRef {

@@ -10,8 +10,8 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Explain, Expr, Filter, LogicalPlan, Values, lit};
 
-use crate::catalog::postgres::has_effect;
-use crate::functions::Plain;
+use alluvium_semantics::functions::Plain;
+use alluvium_system_tables::catalog::postgres::has_effect;
 
 /// Puts a filter that reads each such column above its subquery, and above the `LIMIT` of that.
 pub(super) fn keep_effects(plan: LogicalPlan) -> PlanResult<LogicalPlan> {

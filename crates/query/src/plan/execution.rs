@@ -15,18 +15,19 @@ use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::timeout;
 
+use alluvium_scan::memory::batch_split::{BATCH_ROWS, batch_rows, copies_bytes_max, split_batches};
+use alluvium_scan::memory::feed::rows_of;
+use alluvium_scan::memory::long_values::LongValues;
+use alluvium_scan::memory::memory_pool;
+use alluvium_scan::memory::output_size::rows_beside_constants;
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::vector;
+
 use crate::distributed::coordinator::Coordinator;
 use crate::distributed::protocol::Terms;
 use crate::exec::context::{runtime_of, task_context};
 use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::slot::PoolCell;
-use crate::memory::batch_split::{BATCH_ROWS, batch_rows, copies_bytes_max, split_batches};
-use crate::memory::feed::rows_of;
-use crate::memory::long_values::LongValues;
-use crate::memory::memory_pool;
-use crate::memory::output_size::rows_beside_constants;
-use crate::scope::QueryScope;
-use crate::vector;
 
 type Plan = Arc<dyn ExecutionPlan>;
 

@@ -10,19 +10,19 @@ use datafusion::error::DataFusionError;
 use datafusion::execution::context::SessionState;
 use datafusion::physical_plan::PhysicalExpr;
 
+use alluvium_relations::condition::row_value;
+use alluvium_relations::condition::with_declared_types;
+use alluvium_scan::cache::lru::Cache;
+use alluvium_semantics::corrections::guarded_filter;
+use alluvium_semantics::error::{Error, invalid};
+use alluvium_semantics::mode::SqlMode;
+use alluvium_sql::syntax::{assignment, check, exact};
 use alluvium_stdx::spawn::deep_thread;
 use alluvium_types::{Constraint, ConstraintKind, Schema};
 
 use super::Planner;
-use crate::cache::lru::Cache;
-use crate::condition::row_value;
-use crate::condition::with_declared_types;
-use crate::error::{Error, invalid};
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::planning_thread::STACK_BYTES;
-use crate::mode::SqlMode;
-use crate::semantics::guarded_filter;
-use alluvium_sql::syntax::{check, exact};
 
 /// The total length of the cached definitions.
 const CACHED_BYTES_MAX: usize = 1024 * 1024;
@@ -112,7 +112,7 @@ pub(crate) fn compile(
     declared_types: &BTreeMap<String, String>,
 ) -> Result<Formula, Error> {
     let (rules, mut parsed) = check::condition(stored, columns, exact)?;
-    alluvium_sql::postpone_rounding(
+    assignment::postpone_rounding(
         &mut parsed,
         columns.first().and_then(|it| declared_types.get(it)),
     );

@@ -11,17 +11,17 @@ use datafusion::datasource::source_as_provider;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalTableSource, TableScan, TableSource};
 
+use alluvium_scan::cache::statements::Key;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::sql::Statement;
+use alluvium_scan::table::DatasetTable;
+use alluvium_semantics::corrections::{edit_expressions, edit_up};
+use alluvium_semantics::vector::{VectorParameters, is_vector};
 use alluvium_sql::parser::Sql;
 
 use super::Planner;
 use super::cacheability::is_repeatable;
 use super::row_plan::is_column;
-use crate::cache::statements::Key;
-use crate::scan::DatasetTable;
-use crate::scope::QueryScope;
-use crate::semantics::{edit_expressions, edit_up};
-use crate::sql::Statement;
-use crate::vector::{VectorParameters, is_vector};
 
 /// It bounds the depth of a cached plan, which is dropped on an ordinary stack.
 const TOKENS_MAX: usize = 400;

@@ -2,47 +2,46 @@
 //!
 //! It recurses as deep as the statement nests, so it runs on `exec::planning_thread`.
 
-use crate::catalog::postgres::{PG_CATALOG, is_catalog_table};
-use crate::scan::local_files::{self, FileOpener};
-use crate::schemas;
-use crate::sql::Statement;
-use alluvium_sql::syntax::normalized;
 use std::sync::{Arc, OnceLock};
 
+use bound::BoundQuery;
+use cacheability::is_repeatable;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::execution::{FunctionRegistry as _, SendableRecordBatchStream};
 use datafusion::logical_expr::LogicalPlan;
-
-use alluvium_sql::parser::ParsedQuery;
-
-use crate::cache::results::ResultLookup;
-use crate::cache::statements::StatementCache;
-use crate::catalog::QueryCatalog;
-use crate::catalog::postgres::{
-    definitions, effect_functions, object_functions, privileges, scans_only_catalog, settings,
-    user_functions,
-};
-use crate::distributed::cluster::Hub;
-use crate::distributed::coordinator::Coordinator;
-use crate::error::Error;
-use crate::exec::error_mapping::from_datafusion;
-use crate::exec::registry::{Requester, cancel_function};
-use crate::exec::slot::PoolCell;
-use crate::lower::{self, Lowered, result::restore_columns};
-use crate::name_lookup::names_in;
-use crate::scope::QueryScope;
-use crate::search::{self, top_k::use_indexes};
-use crate::sources::Sources;
-use alluvium_sql::syntax::{Names, Relation, precedence, tables_in};
-use bound::BoundQuery;
-use cacheability::is_repeatable;
 use execution::Execution;
 use point_lookup::is_point_lookup;
 use session::SharedSession;
 
-pub(crate) mod assignment;
+use alluvium_relations::lower::{self, Lowered, result::restore_columns};
+use alluvium_relations::name_lookup::names_in;
+use alluvium_relations::schemas;
+use alluvium_relations::search::{self, top_k::use_indexes};
+use alluvium_scan::activity::registry::{Requester, cancel_function};
+use alluvium_scan::cache::results::ResultLookup;
+use alluvium_scan::cache::statements::StatementCache;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::sources::Sources;
+use alluvium_scan::sql::Statement;
+use alluvium_scan::table::local_files::{self, FileOpener};
+use alluvium_semantics::error::Error;
+use alluvium_sql::parser::ParsedQuery;
+use alluvium_sql::syntax::normalized;
+use alluvium_sql::syntax::{Names, Relation, precedence, tables_in};
+use alluvium_system_tables::catalog::QueryCatalog;
+use alluvium_system_tables::catalog::postgres::{PG_CATALOG, is_catalog_table};
+use alluvium_system_tables::catalog::postgres::{
+    definitions, effect_functions, object_functions, privileges, scans_only_catalog, settings,
+    user_functions,
+};
+
+use crate::distributed::cluster::Hub;
+use crate::distributed::coordinator::Coordinator;
+use crate::exec::error_mapping::from_datafusion;
+use crate::exec::slot::PoolCell;
+
 pub(crate) mod bound;
 mod cacheability;
 pub(crate) mod columns;
@@ -94,7 +93,7 @@ impl Planner {
     ) -> Result<SessionState, Error> {
         let catalog = Arc::new(QueryCatalog::new(Arc::clone(scope)));
         let mut state = self.session.open(catalog, Arc::clone(&scope.stores), memory_bytes)?;
-        crate::view::settings::install(&scope.mode, &mut state);
+        alluvium_relations::view::settings::install(&scope.mode, &mut state);
         state.config_mut().set_extension(Arc::new(lower::TableTypes(columns::of_table)));
         state.config_mut().options_mut().extensions.insert(scope.stop.clone());
         // Functions get this copy of the options when they run.
@@ -112,7 +111,7 @@ impl Planner {
         let requester = Requester { user: scope.user.clone(), rights: scope.rights.clone() };
         let functions = std::iter::once(cancel_function(&scope.queries, requester))
             .chain(scope.user.iter().flat_map(|user| user_functions(user.as_str())))
-            .chain(crate::functions::clock::functions(start_ns, &scope.sources.clock))
+            .chain(alluvium_semantics::functions::clock::functions(start_ns, &scope.sources.clock))
             .chain(definitions(scope))
             .chain(privileges(scope))
             .chain(object_functions(scope))
@@ -122,7 +121,7 @@ impl Planner {
             state.register_udf(Arc::new(function)).map_err(Error::setup)?;
         }
         search::functions::install(&mut state, scope);
-        crate::changes::install(&mut state, scope);
+        alluvium_relations::changes::install(&mut state, scope);
         let opener = self.file_opener.get().copied().filter(|_| scope.within.is_none());
         local_files::install(&mut state, opener);
         Ok(state)
@@ -183,7 +182,7 @@ impl Planner {
         let is_serial = is_point_lookup(&plan).map_err(recovered)?
             || scans_only_catalog(&plan).map_err(recovered)?
             || effects::are_ordered(&plan).map_err(recovered)?
-            || crate::changes::is_read_by(&plan).map_err(recovered)?;
+            || alluvium_relations::changes::is_read_by(&plan).map_err(recovered)?;
         if is_serial {
             state.config_mut().options_mut().execution.target_partitions = 1;
         }
@@ -289,7 +288,7 @@ fn optimized(
     state: &SessionState,
 ) -> PlanResult<LogicalPlan> {
     if !scope.bound().is_empty() {
-        plan = crate::view::query::inline(plan)?;
+        plan = alluvium_relations::view::query::inline(plan)?;
     }
     // The optimizer computes what is constant.
     let plan = lower::inlining::optimize(effects::keep_effects(plan)?, state)?;

@@ -6,7 +6,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
 
-use crate::scan::DatasetTable;
+use alluvium_scan::table::DatasetTable;
 
 /// Says whether a plan reads one table, of which it wants the row of one key.
 pub(crate) fn is_point_lookup(plan: &LogicalPlan) -> PlanResult<bool> {

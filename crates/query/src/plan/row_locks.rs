@@ -15,20 +15,20 @@ use datafusion::sql::sqlparser::ast::{
 };
 use futures::StreamExt as _;
 
+use alluvium_relations::name_lookup::TableOrView;
+use alluvium_relations::schemas;
 use alluvium_rows::KeyEncoder;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::stats::{LockedRows, QueryStats};
+use alluvium_semantics::error::{Error, invalid};
 use alluvium_sql::markers::LOCKED_KEY;
 use alluvium_sql::parser::ParsedQuery;
+use alluvium_sql::syntax::walk::Walk as _;
+use alluvium_sql::syntax::{MAIN, Relation, exact, locking, normalized, split_version};
 
 use super::Input;
 use super::session::SharedSession;
-use crate::error::{Error, invalid};
-use crate::name_lookup::TableOrView;
-use crate::schemas;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use crate::stats::{LockedRows, QueryStats};
-use alluvium_sql::syntax::walk::Walk as _;
-use alluvium_sql::syntax::{MAIN, Relation, exact, locking, normalized, split_version};
 
 /// Above this many keys, all that the query reads counts as locked.
 const KEYS_MAX: usize = 65_536;

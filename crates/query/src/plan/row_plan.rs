@@ -18,18 +18,18 @@ use datafusion::physical_plan::empty::EmptyExec;
 use datafusion::physical_plan::filter::batch_filter;
 use datafusion::physical_plan::projection::ProjectionExec;
 
+use alluvium_relations::lower::{self, result::restored_schema};
 use alluvium_rows::slice_bytes;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::with_schema;
+use alluvium_scan::sql::Statement;
+use alluvium_scan::table::DatasetTable;
+use alluvium_semantics::error::Error;
 use alluvium_types::DatasetKey;
 
 use super::cacheability::is_repeatable;
 use super::{Planner, optimized};
-use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
-use crate::lower::{self, result::restored_schema};
-use crate::scan::DatasetTable;
-use crate::scope::QueryScope;
-use crate::snapshot::with_schema;
-use crate::sql::Statement;
 
 /// The largest result. No memory pool accounts for it.
 const RESULT_BYTES_MAX: u64 = 8 * 1024 * 1024;

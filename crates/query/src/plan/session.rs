@@ -11,27 +11,29 @@ use datafusion::execution::context::SessionState;
 use datafusion::execution::disk_manager::{DiskManager, DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{FunctionRegistry as _, SessionStateBuilder};
+use datafusion::logical_expr::ScalarUDF;
 use datafusion::prelude::SessionConfig;
 
+use alluvium_scan::memory::batch_split::{BATCH_ROWS, PARTITION_BYTES};
+use alluvium_scan::memory::memory_pool;
+use alluvium_scan::memory::output_size::{
+    BoundConcat, BoundFunctions, bounded, bounded_string_agg,
+};
+use alluvium_scan::stores::QueryStores;
+use alluvium_semantics::corrections;
+use alluvium_semantics::corrections::any_list::AnyToInList;
+use alluvium_semantics::corrections::bytea::ByteaLiterals;
+use alluvium_semantics::corrections::checked_sum::{checked_averages, checked_sum};
+use alluvium_semantics::corrections::integer_overflow::CheckIntegers;
+use alluvium_semantics::error::{Error, is_full};
+use alluvium_semantics::vector;
 use alluvium_stdx::durable;
-use datafusion::logical_expr::ScalarUDF;
+use alluvium_system_tables::catalog::QueryCatalog;
+use alluvium_system_tables::catalog::postgres::Compatibility;
 
-use crate::catalog::QueryCatalog;
-use crate::catalog::postgres::Compatibility;
 use crate::cost::CostPlanner;
-use crate::error::{Error, is_full};
 use crate::exec::pacing::paced;
 use crate::exec::pacing::patterns::PacePatterns;
-use crate::memory::batch_split::{BATCH_ROWS, PARTITION_BYTES};
-use crate::memory::memory_pool;
-use crate::memory::output_size::{BoundConcat, BoundFunctions, bounded, bounded_string_agg};
-use crate::semantics;
-use crate::semantics::any_list::AnyToInList;
-use crate::semantics::bytea::ByteaLiterals;
-use crate::semantics::checked_sum::{checked_averages, checked_sum};
-use crate::semantics::integer_overflow::CheckIntegers;
-use crate::stores::QueryStores;
-use crate::vector;
 
 /// The part of a query's memory that each sort sets aside for its merge.
 const MERGE_SHARE: usize = 16;
@@ -82,14 +84,15 @@ impl SharedSession {
         // All partitions of a join share one hash table, as `crate::join` expects.
         options.optimizer.repartition_joins = false;
         options.execution.perfect_hash_join_small_build_threshold = ARRAY_KEY_RANGE;
-        semantics::configure(options);
+        corrections::configure(options);
         let builder = SessionStateBuilder::new()
             .with_config(config)
             .with_default_features()
             .with_query_planner(Arc::new(CostPlanner));
-        let mut template = semantics::with_rules(crate::functions::with_operators(builder))
-            .with_analyzer_rule(Arc::new(PacePatterns))
-            .build();
+        let mut template =
+            corrections::with_rules(alluvium_semantics::functions::with_operators(builder))
+                .with_analyzer_rule(Arc::new(PacePatterns))
+                .build();
         template.register_function_rewrite(Arc::new(CheckIntegers)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(AnyToInList)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(ByteaLiterals)).map_err(Error::setup)?;
@@ -111,7 +114,7 @@ impl SharedSession {
         template.register_function_rewrite(Arc::new(BoundConcat)).map_err(Error::setup)?;
         let (template, compatibility) = Compatibility::install(template)?;
         let mut template = vector::install(template).map_err(Error::setup)?;
-        crate::functions::install(&mut template).map_err(Error::setup)?;
+        alluvium_semantics::functions::install(&mut template).map_err(Error::setup)?;
         let (template, disk) = (Box::new(Box::new(template)), OnceLock::new());
         Ok(Self { template, compatibility: Arc::new(compatibility), caches, spill_dir, disk })
     }

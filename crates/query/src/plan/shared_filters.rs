@@ -13,9 +13,9 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::utils::{conjunction, disjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 
-use crate::lower::inlining::inline;
-use crate::lower::shared::{Id, Shared};
-use crate::semantics::is_comparison;
+use alluvium_relations::lower::inlining::inline;
+use alluvium_relations::lower::shared::{Id, Shared};
+use alluvium_semantics::corrections::is_comparison;
 
 #[derive(Default)]
 struct Readers {

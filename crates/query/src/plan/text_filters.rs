@@ -11,8 +11,9 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursio
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Projection, cast};
 
+use alluvium_scan::table::views::{compared_column, comparing_views};
+
 use super::text_keys::{remove_used, scan_with_views};
-use crate::scan::views::{compared_column, comparing_views};
 
 /// Rewrites every filter of an optimized plan that reads one table directly.
 pub(crate) fn read_as_views(plan: LogicalPlan) -> PlanResult<LogicalPlan> {

@@ -13,7 +13,7 @@ use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection, TableScan, cast};
 
-use crate::scan::DatasetTable;
+use alluvium_scan::table::DatasetTable;
 
 /// Rewrites every aggregate of an optimized plan that reads one table directly.
 pub(crate) fn read_as_views(plan: LogicalPlan) -> PlanResult<LogicalPlan> {

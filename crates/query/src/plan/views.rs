@@ -1,29 +1,29 @@
 //! Plans the views over queries that a statement reads, each with the privileges of its owner.
 
-use crate::mode::SqlMode;
-use crate::semantics::fix_instants;
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
 
+use alluvium_relations::identity::referenced;
+use alluvium_relations::lower::result::ResultColumn;
+use alluvium_relations::lower::{self, Lowered};
+use alluvium_relations::name_lookup::query_view;
+use alluvium_relations::view::query::{QueryViewTable, inline};
+use alluvium_relations::view::settings::{of_stored_query, selects_by_time};
+use alluvium_relations::view_sources::with_columns;
+use alluvium_scan::scope::{QueryScope, WithinView};
+use alluvium_semantics::corrections::fix_instants;
+use alluvium_semantics::error::Error;
+use alluvium_semantics::mode::SqlMode;
+use alluvium_sql::syntax::split_version;
 use alluvium_sql::{Reading, SqlType};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::QueryViewRecord;
 use alluvium_types::{DataType, DatasetName, Field, LogIndex, QueryView, Revision, Rights};
 
 use super::Planner;
-use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
-use crate::identity::referenced;
-use crate::lower::result::ResultColumn;
-use crate::lower::{self, Lowered};
-use crate::name_lookup::query_view;
-use crate::scope::{QueryScope, WithinView};
-use crate::view::query::{QueryViewTable, inline};
-use crate::view::settings::{of_stored_query, selects_by_time};
-use crate::view_sources::with_columns;
-use alluvium_sql::syntax::split_version;
 
 /// The most views over queries that one statement expands, counting each use.
 const EXPANSIONS_MAX: usize = 1_024;
@@ -39,7 +39,7 @@ impl Planner {
     ) -> Result<(), Error> {
         let mut budget = (memory_bytes, EXPANSIONS_MAX);
         for (schema, table) in tables {
-            let word = crate::schemas::stored(schema, table);
+            let word = alluvium_relations::schemas::stored(schema, table);
             let named = split_version(&word);
             if let Some(view) = query_view(&named.name, true, scope)? {
                 let at = scope.read_index(named.version.as_ref())?;

@@ -3,18 +3,23 @@
 //! Each action names a column as it was before the first action. If one of them is more than that,
 //! they run one after the other instead, and `reshape` and `retype` have the others.
 
-use alluvium_sql::syntax::{MAIN, Names};
-use alluvium_state_machine::catalog;
-use alluvium_text_search::{TSQUERY, TSVECTOR};
-use alluvium_types::declared_length;
-use datafusion::sql::sqlparser::ast::ColumnDef;
-use datafusion::sql::sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use std::sync::Arc;
 
+use datafusion::sql::sqlparser::ast::ColumnDef;
+use datafusion::sql::sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use datafusion::sql::sqlparser::ast::{
     AlterColumnOperation, AlterTable, AlterTableOperation, DropBehavior, Ident, ObjectName,
 };
 
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::{Error, invalid, unsupported};
+use alluvium_sql::parser::ddl::identity;
+use alluvium_sql::syntax::normalized;
+use alluvium_sql::syntax::{MAIN, Names};
+use alluvium_state_machine::catalog;
+use alluvium_text_search::{TSQUERY, TSVECTOR};
+use alluvium_types::declared_length;
 use alluvium_types::{ConstraintKind, Definition, Field, Object, Property, SchemaChange};
 
 use super::column_clauses;
@@ -24,12 +29,7 @@ use super::rename_column::is_read_by_view;
 use super::reshape::is_identity;
 use super::retype::{Retype, in_order};
 use super::{Change, column};
-use crate::error::{Error, invalid, unsupported};
 use crate::plan::Planner;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use alluvium_sql::parser::ddl::identity;
-use alluvium_sql::syntax::normalized;
 
 impl Planner {
     /// Takes `ALTER TABLE` apart.

@@ -7,20 +7,20 @@ use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr as PlanExpr, Volatility};
 use datafusion::sql::sqlparser::ast::{Expr, Ident, Value};
 
-use alluvium_types::{Constraint, ConstraintKind, Dialect};
-
-use super::defaults::in_dialect;
-use super::{Unqualified, exact_name, spelled};
-use crate::error::{Error, invalid};
-use crate::plan::Planner;
-use crate::schemas;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use crate::sql::Statement;
+use alluvium_relations::schemas;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::{Error, invalid};
 use alluvium_sql::parser::{Fragment, Sql, compose};
 use alluvium_sql::syntax::check::{Columns, condition, numbered};
 use alluvium_sql::syntax::walk::{Walk as _, WalkMut as _};
 use alluvium_sql::syntax::{exact, has_subquery, printed};
+use alluvium_types::{Constraint, ConstraintKind, Dialect};
+
+use super::defaults::in_dialect;
+use super::{Unqualified, exact_name, spelled};
+use crate::plan::Planner;
 
 /// The table under which the rows of a write are checked.
 pub const CHECKED_TABLE: &str = "_alluvium_checked";

@@ -2,16 +2,16 @@
 
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
+use alluvium_relations::name_lookup::{TableOrView, qualify, read_index, spelled, table_not_found};
+use alluvium_relations::schemas::{is_temporary, new_name};
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::{Error, invalid};
 use alluvium_sql::parser::ddl::ParsedCatalog;
+use alluvium_sql::syntax::{Relation, Version, VersionedName, normalized};
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetKey, LogIndex};
 
-use crate::error::{Error, invalid};
-use crate::name_lookup::{TableOrView, qualify, read_index, spelled, table_not_found};
 use crate::plan::Planner;
-use crate::schemas::{is_temporary, new_name};
-use crate::scope::QueryScope;
-use alluvium_sql::syntax::{Relation, Version, VersionedName, normalized};
 
 /// A statement about clones, branches or dropped tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,7 +81,7 @@ fn table_ident(parts: Vec<Ident>, scope: &QueryScope) -> Result<Ident, Error> {
 
 fn check_stored(name: &str) -> Result<(), Error> {
     match is_temporary(name) {
-        true => Err(crate::error::unsupported("this statement on a temporary table")),
+        true => Err(alluvium_semantics::error::unsupported("this statement on a temporary table")),
         false => Ok(()),
     }
 }

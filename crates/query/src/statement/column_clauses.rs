@@ -9,12 +9,13 @@ use datafusion::sql::sqlparser::ast::{
     ColumnOptionDef, DataType, Expr, Ident, TableConstraint,
 };
 
-use super::ddl::DdlAction;
-use super::{exact_name, generated};
-use crate::error::{Error, invalid};
-use crate::scope::QueryScope;
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::{Error, invalid};
 use alluvium_sql::parser;
 use alluvium_sql::parser::ddl::identity::{is_change, serial};
+
+use super::ddl::DdlAction;
+use super::{exact_name, generated};
 
 /// What [`take`] has taken from a column.
 #[derive(Default)]

@@ -9,7 +9,13 @@ use datafusion::sql::sqlparser::ast::{
     ReferentialAction, TableConstraint,
 };
 
+use alluvium_relations::schemas;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::{Error, invalid, unsupported};
+use alluvium_sql::syntax::normalized;
 use alluvium_state_machine::catalog;
+use alluvium_system_tables::catalog::postgres::relations::key_name;
 use alluvium_types::{
     ColumnChange, Constraint, ConstraintKind, DatasetKey, Definition, ForeignKey, Object, Property,
 };
@@ -17,13 +23,7 @@ use alluvium_types::{
 use super::ddl::DdlAction;
 use super::reshape::reshaping;
 use super::{generated, spelled};
-use crate::catalog::postgres::relations::key_name;
-use crate::error::{Error, invalid, unsupported};
 use crate::plan::Planner;
-use crate::schemas;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use alluvium_sql::syntax::normalized;
 
 /// The characters of a generated name before its suffix.
 const STEM_CHARS_MAX: usize = 120;

@@ -2,17 +2,18 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few types and expressions have a size")]
 
-use alluvium_rows::cast::with_zone;
-use alluvium_sql::{DECLARED_TYPE, NUMERIC_SCALE, UNSIZED_NUMERIC};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Schema, TimeUnit};
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::sqlparser::ast::ColumnDef;
 
+use alluvium_relations::lower::result::type_modifier;
+use alluvium_rows::cast::with_zone;
+use alluvium_semantics::error::{Error, invalid};
+use alluvium_semantics::mode::SqlMode;
+use alluvium_sql::{DECLARED_TYPE, NUMERIC_SCALE, UNSIZED_NUMERIC};
+
 use super::describe::Planned;
-use crate::error::{Error, invalid};
-use crate::lower::result::type_modifier;
-use crate::mode::SqlMode;
 
 /// The most places that are stored of a decimal of 256 bits.
 const WIDE_SCALE: i8 = 16;

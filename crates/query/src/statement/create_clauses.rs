@@ -3,14 +3,14 @@
 
 use std::sync::Arc;
 
+use alluvium_relations::schemas::is_temporary;
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::{Error, unsupported};
 use alluvium_sql::parser::ddl::{ParsedTable, TableClauses};
 
 use super::ddl::{Ddl, DdlAction};
 use super::{Change, layout};
-use crate::error::{Error, unsupported};
 use crate::plan::Planner;
-use crate::schemas::is_temporary;
-use crate::scope::QueryScope;
 
 impl Planner {
     pub(super) async fn create_table(

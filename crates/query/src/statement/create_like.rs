@@ -5,7 +5,12 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Schema;
 
+use alluvium_relations::schemas;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::{Error, invalid};
 use alluvium_sql::parser::ddl::{self, identity::with_options};
+use alluvium_sql::syntax::exact;
 use alluvium_state_machine::catalog;
 use alluvium_types::{Constraint, ConstraintKind, Object, Property, SequenceDefault, SequenceId};
 
@@ -13,12 +18,7 @@ use super::column_clauses::{altering, identity};
 use super::constraints::named;
 use super::ddl::{DdlAction, TableDefinition};
 use super::index::copy_of;
-use crate::error::{Error, invalid};
 use crate::plan::Planner;
-use crate::schemas;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use alluvium_sql::syntax::exact;
 
 /// A `LIKE` clause with its table.
 pub(super) struct Like {
@@ -68,7 +68,7 @@ impl Like {
                 SequenceDefault::of_stored(&text).and_then(|it| Some((it.sequence, it.identity?)))
             else {
                 for id in SequenceId::all_in(&text).filter(|_| has("DEFAULTS")) {
-                    crate::sequences::check_writer("nextval", id, scope)?;
+                    alluvium_relations::sequences::check_writer("nextval", id, scope)?;
                 }
                 own.extend(has("DEFAULTS").then_some(Property::Default(column, Some(text))));
                 continue;

@@ -1,11 +1,5 @@
 //! `CREATE TABLE`: columns, defaults and constraints; or a query.
 
-use crate::lower::result::declared_types;
-use crate::snapshot::uncommitted::BoundColumns;
-use alluvium_sql::markers::NOTHING;
-use alluvium_sql::syntax::normalized;
-use alluvium_types::Dialect;
-use alluvium_types::codec::IDENTITY_FORMAT;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{
@@ -19,9 +13,18 @@ use datafusion::sql::sqlparser::ast::{
     Ident, OnCommit, PrimaryKeyConstraint, Query, SelectItem, SetExpr, TableConstraint,
 };
 
+use alluvium_relations::lower::result::declared_types;
+use alluvium_relations::schemas::{is_temporary, new_name, split};
 use alluvium_rows::formatted::{format_of, marked};
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::uncommitted::BoundColumns;
+use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_sql::format_named;
+use alluvium_sql::markers::NOTHING;
 use alluvium_sql::parser::ddl::Like;
+use alluvium_sql::syntax::normalized;
+use alluvium_types::Dialect;
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
 use alluvium_types::{
     Constraint, ConstraintKind, Error as SchemaError, Property, TEMPORARY_SCHEMA, TextFormat,
@@ -30,11 +33,8 @@ use alluvium_types::{
 use super::column_clauses::{self, altering};
 use super::ddl::{DdlAction, TableDefinition};
 use super::{NewTable, defaults, relation_of};
-use crate::error::{Error, invalid, unsupported};
 use crate::exec::error_mapping::from_datafusion;
 use crate::plan::Planner;
-use crate::schemas::{is_temporary, new_name, split};
-use crate::scope::QueryScope;
 
 pub(super) fn is_text_search(data_type: &SqlType) -> bool {
     matches!(data_type, SqlType::TsVector | SqlType::TsQuery)
@@ -200,7 +200,8 @@ fn columns(create: CreateTable, dialect: Dialect) -> PlanResult<(SchemaRef, Vec<
         let is_required = options().any(|it| *it == ColumnOption::NotNull)
             || keys.iter().any(|key| key.contains(&name));
         let format = take_format(&mut column.data_type);
-        let data_type = stored_type(&crate::lower::data_type(&column.data_type, dialect)?);
+        let data_type =
+            stored_type(&alluvium_relations::lower::data_type(&column.data_type, dialect)?);
         fields
             .push(format.into_iter().fold(ArrowField::new(name, data_type, !is_required), marked));
     }
@@ -327,7 +328,7 @@ fn take_properties(
             match &mut option.option {
                 ColumnOption::Null | ColumnOption::NotNull => {}
                 ColumnOption::Default(value) => {
-                    let to = crate::lower::data_type(&column.data_type, mode.dialect)
+                    let to = alluvium_relations::lower::data_type(&column.data_type, mode.dialect)
                         .unwrap_or(DataType::Null);
                     let stored = defaults::stored((name, &to), value, (planner, scope))?;
                     properties

@@ -3,38 +3,38 @@
 //! A view that selects columns and rows of one table or view is stored as that, and may have
 //! redactions. Its filter is planned here, to check it. Any other is a `query_view`.
 
-use crate::condition::{with_declared_types, with_marks};
-use crate::mode::SqlMode;
-use crate::plan::columns::declared_types;
-use crate::semantics::guarded_filter;
-use alluvium_sql::syntax::printed;
-use datafusion::execution::SessionState;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Schema as ArrowSchema, SchemaRef};
+use datafusion::execution::SessionState;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Distinct, Expr, GroupByExpr, Ident, Query, Select, SelectItem, SetExpr,
     VisitorMut,
 };
 
+use alluvium_relations::condition::condition;
+use alluvium_relations::condition::{with_declared_types, with_marks};
+use alluvium_relations::name_lookup::{TableOrView, names_in, qualify, table_not_found};
+use alluvium_relations::schemas::{self, is_temporary};
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::corrections::guarded_filter;
+use alluvium_semantics::error::{Error, invalid, nearest, unsupported};
+use alluvium_semantics::functions::json::cast_name;
+use alluvium_semantics::mode::SqlMode;
 use alluvium_sql::parser::ddl::{CreateView, ParsedView};
+use alluvium_sql::syntax::calls::call;
+use alluvium_sql::syntax::printed;
+use alluvium_sql::syntax::walk::WalkMut as _;
+use alluvium_sql::syntax::{Relation, normalized, tables_in};
 use alluvium_types::{DataType, Footing, RowFilter, Schema, ViewColumn, ViewDefinition};
 
 use super::ddl::{Ddl, DdlAction};
 use super::{Change, Unqualified, plain_table};
-use crate::condition::condition;
-use crate::error::{Error, invalid, nearest, unsupported};
 use crate::exec::error_mapping::from_datafusion;
-use crate::functions::json::cast_name;
-use crate::name_lookup::{TableOrView, names_in, qualify, table_not_found};
 use crate::plan::Planner;
-use crate::schemas::{self, is_temporary};
-use crate::scope::QueryScope;
-use alluvium_sql::syntax::calls::call;
-use alluvium_sql::syntax::walk::WalkMut as _;
-use alluvium_sql::syntax::{Relation, normalized, tables_in};
+use crate::plan::columns::declared_types;
 
 impl Planner {
     /// Takes a statement about a view apart.

@@ -1,11 +1,16 @@
 //! The steps of DDL, and the statements of it that have a grammar of our own: schemas, renames,
 //! comments, `TRUNCATE`, and upkeep that Alluvium does by itself.
 
-use crate::sql::Statement;
-
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
+use alluvium_relations::name_lookup::{TableOrView, object, query_view};
+use alluvium_relations::schemas;
+use alluvium_relations::sequences;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_sql::parser::ddl::{Commented, ObjectKind, ParsedDdl, Truncate};
+use alluvium_sql::syntax::{MAIN, Relation, normalized};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     ColumnChange, Constraint, DatasetKey, DatasetName, Definition, Footing, Generated, NewIndex,
@@ -15,13 +20,7 @@ use alluvium_types::{
 
 use super::create_clauses::check_permanent;
 use super::{Change, NewTable, column, drop, identity, layout};
-use crate::error::{Error, invalid, unsupported};
-use crate::name_lookup::{TableOrView, object, query_view};
 use crate::plan::Planner;
-use crate::schemas;
-use crate::scope::QueryScope;
-use crate::sequences;
-use alluvium_sql::syntax::{MAIN, Relation, normalized};
 
 /// A DDL statement as its steps.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,35 +2,34 @@
 
 use std::ops::ControlFlow;
 
-use crate::catalog::postgres::identifiers::named;
-use crate::mode::{SqlMode, TextStyle};
-use crate::scope::QueryScope;
-use crate::sequences;
-use crate::sql::Statement;
-use alluvium_rows::cast::{DateOrder, cast, cast_in, holds_dates};
-use alluvium_sql::parser::Literal;
-use alluvium_sql::syntax::calls::{self, arguments, call};
-use alluvium_sql::syntax::printed;
-use alluvium_sql::{DECLARED_TYPE, IN_DIALECT, postpone_rounding};
-use alluvium_types::{Dialect, Rules};
 use arrow::array::{ArrayRef, AsArray as _, StringArray};
 use arrow::datatypes::{DataType, Field};
 use arrow::error::ArrowError;
 use datafusion::sql::sqlparser::ast::{CastKind, DataType as SqlType, TimezoneInfo, TypedString};
-
 use datafusion::sql::sqlparser::ast::{Expr, Value, VisitorMut};
 
+use alluvium_relations::sequences;
+use alluvium_rows::cast::{DateOrder, cast, cast_in, holds_dates};
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::{Error, invalid, unsupported};
+use alluvium_semantics::mode::{SqlMode, TextStyle};
+use alluvium_sql::parser::Literal;
+use alluvium_sql::parser::{Fragment, Sql, compose, parse_predicate};
+use alluvium_sql::syntax::assignment::{mark_single, postpone_rounding};
+use alluvium_sql::syntax::calls::{self, arguments, call};
+use alluvium_sql::syntax::has_subquery;
+use alluvium_sql::syntax::printed;
+use alluvium_sql::syntax::walk::{Walk as _, WalkMut as _};
+use alluvium_sql::{DECLARED_TYPE, IN_DIALECT};
 use alluvium_state_machine::record::Properties;
 use alluvium_state_machine::{View, catalog};
+use alluvium_system_tables::catalog::postgres::identifiers::named;
 use alluvium_types::{DatasetKey, Object, Schema, SequenceDefault, SequenceId};
+use alluvium_types::{Dialect, Rules};
 
 use super::stored_dates::{cast_to_dates, rewrite_constant};
-use crate::error::{Error, invalid, unsupported};
 use crate::plan::Planner;
-use crate::plan::assignment::mark_single;
-use alluvium_sql::parser::{Fragment, Sql, compose, parse_predicate};
-use alluvium_sql::syntax::has_subquery;
-use alluvium_sql::syntax::walk::{Walk as _, WalkMut as _};
 
 /// The defaults of some columns of a table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -298,7 +297,7 @@ fn add_offset(value: &mut Expr, to: &DataType, zone: &str) {
     let is_zoned =
         |it: &DataType| matches!(it, DataType::Timestamp(_, Some(zone)) if &**zone == "UTC");
     let names_zoned = |it: &datafusion::sql::sqlparser::ast::DataType| {
-        crate::lower::data_type(it, Dialect::default()).is_ok_and(|it| is_zoned(&it))
+        alluvium_relations::lower::data_type(it, Dialect::default()).is_ok_and(|it| is_zoned(&it))
     };
     let literal = match value {
         _ if !is_zoned(to) => return,

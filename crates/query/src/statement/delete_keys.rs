@@ -2,9 +2,6 @@
 //!
 //! The keys go into the log as a tombstone, so no replica evaluates the condition again.
 
-use crate::condition::{with_declared_types, with_marks};
-use crate::sql::Statement;
-use futures::TryStreamExt as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -16,17 +13,20 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder, Operator, ident, is_not_true, is_true};
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use futures::TryStreamExt as _;
 
+use alluvium_relations::condition::{check_clauses, condition};
+use alluvium_relations::condition::{with_declared_types, with_marks};
 use alluvium_rows::KeyEncoder;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::sql::Statement;
+use alluvium_scan::table::DatasetTable;
+use alluvium_semantics::error::{Error, PredicateFault};
 use alluvium_types::LogIndex;
 
-use crate::condition::{check_clauses, condition};
-use crate::error::{Error, PredicateFault};
 use crate::exec::context::{runtime_of, task_context};
 use crate::exec::error_mapping::from_datafusion;
-use crate::scan::DatasetTable;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
 
 /// What a predicate was resolved to.
 #[derive(Debug, Clone, PartialEq, Eq)]

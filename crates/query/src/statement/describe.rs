@@ -7,20 +7,20 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::logical_expr::LogicalPlan;
 
+use alluvium_relations::lower;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::Error;
+use alluvium_sql::parser::Literal;
 use alluvium_sql::{Columns, SqlType};
 use alluvium_types::TextFormat;
 
 use super::Change;
 use super::ddl::DdlAction;
 use super::writes::Work;
-use crate::error::Error;
-use crate::lower;
 use crate::plan::bound::BoundQuery;
 use crate::plan::columns::result_columns;
 use crate::plan::{Input, Planner};
-use crate::scope::QueryScope;
-use crate::sql::Statement;
-use alluvium_sql::parser::Literal;
 
 /// What a statement takes and gives.
 #[derive(Debug, Clone, PartialEq, Eq)]

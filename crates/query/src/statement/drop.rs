@@ -2,14 +2,14 @@
 
 use datafusion::sql::sqlparser::ast::ObjectName;
 
+use alluvium_relations::name_lookup::object;
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::{Error, invalid};
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetName, Definition, Object};
 
 use super::ddl::{Ddl, DdlAction};
 use super::{Change, constraints, relation_of};
-use crate::error::{Error, invalid};
-use crate::name_lookup::object;
-use crate::scope::QueryScope;
 
 /// The keywords of a `DROP` statement.
 #[derive(Clone, Copy)]

@@ -4,16 +4,16 @@
 use datafusion::arrow::array::RecordBatch;
 use datafusion::sql::sqlparser::ast::{CheckConstraint, Expr, Ident, TableConstraint};
 
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::Error;
+use alluvium_sql::parser::markers::GENERATED;
+use alluvium_sql::syntax::calls::{arguments, call};
 use alluvium_state_machine::catalog;
 use alluvium_types::{Constraint, ConstraintKind, Object};
 
 use super::{checks, spelled};
-use crate::error::Error;
 use crate::plan::Planner;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use alluvium_sql::parser::markers::GENERATED;
-use alluvium_sql::syntax::calls::{arguments, call};
 
 /// Returns the clause of a column as a constraint of its table.
 pub(super) fn as_constraint(column: Ident, value: Expr) -> TableConstraint {
@@ -75,7 +75,7 @@ impl Planner {
         let values =
             formula.evaluate(&RecordBatch::new_empty(alluvium_rows::to_arrow(formula.inputs())))?;
         match formula.mode().assign(&values, to) {
-            Err(reason) if !crate::vector::is_vector(to) => {
+            Err(reason) if !alluvium_semantics::vector::is_vector(to) => {
                 Err(Error::refused("42804", format!("generated column {column:?}: {reason}")))
             }
             _ => Ok(constraint),

@@ -4,17 +4,17 @@
 
 use std::sync::Arc;
 
+use alluvium_relations::name_lookup::object;
+use alluvium_relations::schemas::schema_named;
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_sql::parser::ddl::{AccessStatement, ParsedAccess};
+use alluvium_sql::syntax::Relation;
 use alluvium_state_machine::catalog;
 use alluvium_types::{LogIndex, Object, Role};
 
 use super::Change;
-use crate::error::{Error, invalid, unsupported};
-use crate::name_lookup::object;
 use crate::plan::Planner;
-use crate::schemas::schema_named;
-use crate::scope::QueryScope;
-use alluvium_sql::syntax::Relation;
 
 /// Rights on a table that change rows.
 const CHANGES: [&str; 3] = ["DELETE", "INSERT", "UPDATE"];
@@ -28,7 +28,14 @@ impl Planner {
     ) -> Result<Change, Error> {
         let (gives, rights, on, is_schema, user) = match text {
             ParsedAccess::Whole(statement) => return Ok(Change::Access(statement)),
-            ParsedAccess::Rights { gives, rights, on, is_schema, is_all_tables, user } => {
+            ParsedAccess::Privileges {
+                gives,
+                privileges: rights,
+                on,
+                is_schema,
+                is_all_tables,
+                user,
+            } => {
                 if is_all_tables && !gives {
                     refuse_single_grants(&user, &schema_named(&on[0], scope)?, scope)?;
                 }
@@ -75,7 +82,7 @@ fn refuse_single_grants(user: &str, schema: &str, scope: &QueryScope) -> Result<
             Object::Dataset(key) => catalog::dataset(view, key, LogIndex::MAX)?.map(|it| it.name),
         };
         if let Some(object) = object
-            && crate::schemas::split(object.as_str(), scope)?.0 == schema
+            && alluvium_relations::schemas::split(object.as_str(), scope)?.0 == schema
         {
             return Err(invalid(format!(
                 "user {user} has a grant on {object} itself; revoke that first, or keep it with REVOKE .. ON SCHEMA"
@@ -86,7 +93,7 @@ fn refuse_single_grants(user: &str, schema: &str, scope: &QueryScope) -> Result<
     for (key, trashed) in catalog::trash(view)? {
         if trashed.grants.iter().any(|(holder, ..)| *holder == name)
             && let Some(table) = catalog::dataset(view, key, LogIndex::MAX)?.map(|it| it.name)
-            && crate::schemas::split(table.as_str(), scope)?.0 == schema
+            && alluvium_relations::schemas::split(table.as_str(), scope)?.0 == schema
         {
             return Err(invalid(format!(
                 "user {user} has a grant on the dropped table {table}; purge that table first, undrop it and revoke the grant, or keep it with REVOKE .. ON SCHEMA"

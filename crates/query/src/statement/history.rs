@@ -2,18 +2,18 @@
 
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
+use alluvium_relations::identity::table_at;
+use alluvium_relations::name_lookup::read_index;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_sql::parser::ddl::ParsedHistory;
+use alluvium_sql::syntax::{Version, VersionedName};
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetKey, LogIndex, SchemaVersion};
 
 use super::scans::Scan;
-use crate::error::{Error, invalid, unsupported};
-use crate::identity::table_at;
-use crate::name_lookup::read_index;
 use crate::plan::Planner;
-use crate::scope::QueryScope;
-use crate::sql::Statement;
-use alluvium_sql::syntax::{Version, VersionedName};
 
 /// A statement about the history of tables.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,5 +1,10 @@
 //! Serial and identity columns. Each has a default that calls a sequence of its own.
 
+use alluvium_relations::schemas;
+use alluvium_relations::sequences;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_sql::parser::ddl::SequenceClauses;
 use alluvium_sql::parser::ddl::identity::IdentityChange;
 use alluvium_state_machine::catalog;
@@ -11,11 +16,6 @@ use alluvium_types::{
 
 use super::ddl::{DdlAction, NewSequence};
 use super::sequence::{alteration, name_of};
-use crate::error::{Error, invalid, unsupported};
-use crate::schemas;
-use crate::scope::QueryScope;
-use crate::sequences;
-use crate::snapshot::DatasetAt;
 
 /// The characters of a table's and a column's name in that of their sequence.
 const STEM_CHARS_MAX: usize = 110;

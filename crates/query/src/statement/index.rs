@@ -2,17 +2,17 @@
 
 use datafusion::sql::sqlparser::ast::Ident;
 
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::Error;
 use alluvium_sql::parser::ddl::ParsedIndex;
+use alluvium_sql::syntax::{Relation, normalized};
 use alluvium_state_machine::catalog;
 use alluvium_types::{ConstraintKind, DatasetKey, IndexChange, NewIndex};
 
 use super::ddl::Ddl;
 use super::{Change, constraints, exact_name};
-use crate::error::Error;
 use crate::plan::Planner;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use alluvium_sql::syntax::{Relation, normalized};
 
 mod create;
 mod lookup;

@@ -3,12 +3,12 @@
 use datafusion::arrow::datatypes::Schema;
 use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Ident};
 
+use alluvium_semantics::error::Error;
 use alluvium_sql::parser::ddl::LayoutClause;
+use alluvium_sql::syntax::walk::Walk as _;
 use alluvium_types::{Property, Ttl};
 
 use super::spelled;
-use crate::error::Error;
-use alluvium_sql::syntax::walk::Walk as _;
 
 /// Returns the property that a clause sets.
 pub(super) fn resolve(clause: LayoutClause, columns: &Schema) -> Result<Property, Error> {

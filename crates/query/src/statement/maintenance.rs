@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::ObjectName;
 
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::Error;
 use alluvium_sql::parser::ddl::ParsedMaintenance;
 
 use super::Change;
-use crate::error::Error;
 use crate::plan::Planner;
-use crate::scope::QueryScope;
 
 impl Planner {
     /// Resolves the table of a maintenance statement.

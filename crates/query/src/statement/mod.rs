@@ -3,27 +3,27 @@
 //! Nothing here reads rows or changes state. A clause that cannot be honored is rejected, never
 //! ignored.
 
-use crate::sql::Statement;
 use std::sync::Arc;
 
+use clones::CatalogStatement;
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
-
-use alluvium_sql::parser::ddl::AccessStatement;
-use alluvium_sql::parser::{self, ParsedDrop};
-use alluvium_types::{Object, PolicySetting};
-
-use crate::error::{Error, nearest, unsupported};
-use crate::name_lookup::{object, table_not_found};
-use crate::plan::Planner;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use alluvium_sql::syntax::{MAIN, Relation, exact};
-use clones::CatalogStatement;
 use ddl::Ddl;
 use history::HistoryStatement;
 use index::IndexStatement;
 use writes::{Modification, NewRows, Step};
+
+use alluvium_relations::name_lookup::{object, table_not_found};
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::{Error, nearest, unsupported};
+use alluvium_sql::parser::ddl::AccessStatement;
+use alluvium_sql::parser::{self, ParsedDrop};
+use alluvium_sql::syntax::{MAIN, Relation, exact};
+use alluvium_types::{Object, PolicySetting};
+
+use crate::plan::Planner;
 
 mod alter_table;
 pub(crate) mod checks;

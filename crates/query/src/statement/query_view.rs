@@ -1,7 +1,5 @@
 //! `CREATE VIEW` over any query: its text with exact names, its sources and its columns.
 
-use alluvium_sql::Reading;
-use alluvium_sql::syntax::printed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -11,26 +9,28 @@ use datafusion::sql::sqlparser::ast::{
     Expr, Ident, Query, Select, SelectItem, TableFactor, VisitorMut,
 };
 
+use alluvium_relations::identity::{key_named, table_reference};
+use alluvium_relations::lower::result::with_output_names;
+use alluvium_relations::name_lookup::{TableOrView, names_in, query_view};
+use alluvium_relations::schemas;
+use alluvium_relations::view::settings::stored_query;
+use alluvium_relations::view_sources::{Renamed, argument, of_argument};
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::{Error, invalid, unsupported};
+use alluvium_sql::Reading;
+use alluvium_sql::syntax::printed;
+use alluvium_sql::syntax::table_calls::TableCall;
+use alluvium_sql::syntax::walk::WalkMut as _;
+use alluvium_sql::syntax::{
+    MAIN, has_parameter, normalized, quoted, quoted_if_needed, split_version, tables_in,
+};
 use alluvium_sql::{StarExpansion, parser};
 use alluvium_types::{Definition, Incarnation, QueryView, ViewSource};
 
 use super::Change;
 use super::create_table::name_calls;
 use super::ddl::{Ddl, DdlAction};
-use crate::error::{Error, invalid, unsupported};
-use crate::identity::{key_named, table_reference};
-use crate::lower::result::with_output_names;
-use crate::name_lookup::{TableOrView, names_in, query_view};
 use crate::plan::Planner;
-use crate::schemas;
-use crate::scope::QueryScope;
-use crate::view::settings::stored_query;
-use crate::view_sources::{Renamed, argument, of_argument};
-use alluvium_sql::syntax::table_calls::TableCall;
-use alluvium_sql::syntax::walk::WalkMut as _;
-use alluvium_sql::syntax::{
-    MAIN, has_parameter, normalized, quoted, quoted_if_needed, split_version, tables_in,
-};
 
 const AS_OF: &str = "AS OF in a view; read the view AS OF an index";
 

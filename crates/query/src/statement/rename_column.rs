@@ -4,20 +4,20 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{Expr, Ident, TableAlias, TableFactor, VisitorMut};
 
-use alluvium_state_machine::catalog;
-use alluvium_types::{DatasetName, Rules, ViewSource};
-
-use super::spelled;
-use crate::error::Error;
-use crate::schemas;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use crate::view::settings::{of_stored_query, stored_query};
+use alluvium_relations::schemas;
+use alluvium_relations::view::settings::{of_stored_query, stored_query};
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::Error;
 use alluvium_sql::parser::{self, Fragment, compose, parse_predicate};
 use alluvium_sql::syntax::check::Columns;
 use alluvium_sql::syntax::table_calls::TableCall;
 use alluvium_sql::syntax::walk::WalkMut as _;
 use alluvium_sql::syntax::{Relation, exact, printed, quoted_if_needed};
+use alluvium_state_machine::catalog;
+use alluvium_types::{DatasetName, Rules, ViewSource};
+
+use super::spelled;
 
 /// Returns whether a view reads a column of a table.
 pub(super) fn is_read_by_view(

@@ -7,6 +7,12 @@ use datafusion::sql::sqlparser::ast::{
     AlterColumnOperation, AlterTableOperation, ColumnDef, DropBehavior,
 };
 
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::{Error, unsupported};
+use alluvium_sql::parser::ddl::identity::IdentityChange;
+use alluvium_sql::syntax::exact;
+use alluvium_sql::syntax::normalized;
 use alluvium_state_machine::catalog;
 use alluvium_types::{ColumnChange, Object, SequenceDefault};
 
@@ -14,13 +20,7 @@ use super::column_clauses::{self, altering};
 use super::ddl::{DdlAction, Reshaping};
 use super::rename_column::view_texts;
 use super::{constraints, identity, spelled};
-use crate::error::{Error, unsupported};
 use crate::plan::Planner;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use alluvium_sql::parser::ddl::identity::IdentityChange;
-use alluvium_sql::syntax::exact;
-use alluvium_sql::syntax::normalized;
 
 pub(super) fn reshaping(table: &DatasetAt, change: ColumnChange) -> Reshaping {
     let table = table.name().to_owned();

@@ -8,6 +8,14 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use alluvium_rows::cast::{DateOrder, holds_dates};
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::{Error, invalid, unsupported};
+use alluvium_semantics::mode::{SqlMode, zone_named_by};
+use alluvium_sql::parser::{Fragment, compose};
+use alluvium_sql::syntax::assignment::{mark_single, postpone_rounding};
+use alluvium_sql::syntax::walk::Walk;
+use alluvium_sql::syntax::{exact, has_subquery, normalized};
 use alluvium_state_machine::catalog;
 use alluvium_text_search::{TSQUERY, TSVECTOR};
 use alluvium_types::{ColumnChange, Field, Object, Property};
@@ -15,15 +23,7 @@ use alluvium_types::{ColumnChange, Field, Object, Property};
 use super::column_clauses::altering_together;
 use super::ddl::{DdlAction, Reshaping};
 use super::{defaults, exact_name, spelled};
-use crate::error::{Error, invalid, unsupported};
-use crate::mode::{SqlMode, zone_named_by};
 use crate::plan::Planner;
-use crate::plan::assignment::mark_single;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use alluvium_sql::parser::{Fragment, compose};
-use alluvium_sql::syntax::walk::Walk;
-use alluvium_sql::syntax::{exact, has_subquery, normalized};
 
 /// One `ALTER COLUMN .. TYPE`.
 pub(super) struct Retype {
@@ -207,7 +207,7 @@ impl Planner {
                 if has_subquery(&value) {
                     return Err(invalid("USING cannot have a subquery"));
                 }
-                alluvium_sql::postpone_rounding(&mut value, declared.as_ref());
+                postpone_rounding(&mut value, declared.as_ref());
                 mark_single(&mut value, &new);
                 values.push((column.clone(), value));
             }

@@ -1,17 +1,17 @@
 //! The queries by which the engine reads a table or its changes.
 
-use alluvium_sql::parser::{Fragment, compose};
-use alluvium_sql::syntax::calls::text;
-use alluvium_sql::syntax::{Version, VersionedName, exact, quoted};
-use alluvium_types::{DatasetKey, LogIndex};
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::sql::sqlparser::ast::{Expr, Value};
 
-use crate::changes::cursor::FeedCursor;
-use crate::identity::table_reference;
-use crate::sql::Statement;
+use alluvium_relations::changes::cursor::FeedCursor;
+use alluvium_relations::identity::table_reference;
+use alluvium_scan::sql::Statement;
+use alluvium_sql::parser::{Fragment, compose};
+use alluvium_sql::syntax::calls::text;
+use alluvium_sql::syntax::{Version, VersionedName, exact, quoted};
+use alluvium_types::{DatasetKey, LogIndex};
 
 /// The source and the filter of such a query.
 #[must_use]

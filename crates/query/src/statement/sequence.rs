@@ -2,7 +2,12 @@
 
 use datafusion::sql::sqlparser::ast::Ident;
 
+use alluvium_relations::schemas::{is_temporary, new_name};
+use alluvium_relations::sequences::{self, Found};
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_sql::parser::ddl::{ParsedSequence, SequenceClauses};
+use alluvium_sql::syntax::Relation;
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     DatasetKey, DatasetName, Definition, Object, Property, SequenceChange, SequencePosition,
@@ -10,12 +15,7 @@ use alluvium_types::{
 
 use super::ddl::{DdlAction, NewSequence};
 use super::spelled;
-use crate::error::{Error, invalid, unsupported};
 use crate::plan::Planner;
-use crate::schemas::{is_temporary, new_name};
-use crate::scope::QueryScope;
-use crate::sequences::{self, Found};
-use alluvium_sql::syntax::Relation;
 
 /// Returns the change of a sequence's options and position, if there is one.
 pub(super) fn alteration(clauses: &SequenceClauses, (id, record): &Found) -> Option<DdlAction> {

@@ -8,25 +8,26 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use alluvium_rows::cast::{DateOrder, holds_dates};
-use alluvium_types::Dialect;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::sql::sqlparser::ast::{
     ArrayElemTypeDef, CastKind, DataType as SqlType, Expr, Query, TimezoneInfo, TypedString, Value,
     ValueWithSpan, VisitMut, VisitorMut,
 };
 
-use super::exact_name;
-use crate::error::Error;
-use crate::exec::error_mapping::from_datafusion;
-use crate::lower;
-use crate::plan::Planner;
-use crate::scope::QueryScope;
-use crate::semantics::date_order::TypedLiterals;
-use crate::snapshot::DatasetAt;
-use crate::sql::Statement;
+use alluvium_relations::lower;
+use alluvium_rows::cast::{DateOrder, holds_dates};
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::corrections::date_order::TypedLiterals;
+use alluvium_semantics::error::Error;
 use alluvium_sql::parser::{Fragment, compose};
 use alluvium_sql::syntax::walk::WalkMut as _;
+use alluvium_types::Dialect;
+
+use super::exact_name;
+use crate::exec::error_mapping::from_datafusion;
+use crate::plan::Planner;
 
 /// The memory of a session that only plans.
 const PLANNING_BYTES: usize = 16 * 1024 * 1024;

@@ -6,7 +6,7 @@ use datafusion::sql::sqlparser::ast::{
     Expr, Ident, ObjectName, TableFactor, TableWithJoins, VisitorMut,
 };
 
-use crate::error::{Error, unsupported};
+use alluvium_semantics::error::{Error, unsupported};
 
 /// Names the columns of a statement's one table without it.
 pub(crate) struct Unqualified<'a> {

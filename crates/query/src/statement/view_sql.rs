@@ -1,10 +1,9 @@
 //! A view given as a structure. It becomes a `CREATE VIEW`, so that one code path checks all views.
 
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::{Error, invalid};
 use alluvium_sql::parser::{Fragment, compose};
 use alluvium_types::{DatasetName, Redaction, ViewColumn};
-
-use crate::error::{Error, invalid};
-use crate::sql::Statement;
 
 /// A view that somebody asks for. Nothing of it is checked yet.
 #[derive(Debug, Clone, PartialEq, Eq)]

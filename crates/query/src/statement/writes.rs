@@ -14,11 +14,11 @@ use arrow::compute::filter_record_batch;
 use arrow::datatypes::Int64Type;
 use arrow::error::ArrowError;
 
+use alluvium_scan::snapshot::uncommitted::IntermediateTable;
+use alluvium_scan::sql::Statement;
 use alluvium_sql::statement::{Action, ActionKind};
 
 use super::Change;
-use crate::snapshot::uncommitted::IntermediateTable;
-use crate::sql::Statement;
 
 /// Rows to be added.
 #[derive(Debug, Clone, PartialEq, Eq)]

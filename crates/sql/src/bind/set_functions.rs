@@ -47,7 +47,7 @@ fn array_columns(function: &str) -> &'static [ArrayColumn] {
 }
 
 /// `single_value(x)` is `x`, bound as a value that is assigned to a column: it cannot return rows.
-pub const SINGLE_VALUE: &str = "single_value";
+pub(crate) const SINGLE_VALUE: &str = "single_value";
 
 /// Returns whether a function returns rows when a select list calls it.
 #[must_use]

@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 use alluvium_types::LockMode;
 use sqlparser::ast::{self, SetExpr};
 
-pub use self::assignments::{ASSIGN, keeps_digits};
+pub use self::assignments::ASSIGN;
+pub(crate) use self::assignments::keeps_digits;
 pub use self::target::column_named;
 use super::query::Output;
 use super::{Binder, Options};

@@ -135,7 +135,7 @@ impl Types<'_> {
     fn cast_to_common(&self, values: &mut [Value]) -> SqlType {
         let own = common(values);
         let to = own.data_type();
-        if let Some(format) = own.format().filter(|_| self.is_postgresql()) {
+        if let Some(format) = own.format().filter(|_| self.is_revised()) {
             for value in &mut *values {
                 if let Some(Ok(text)) = value.string().map(|it| canonical_text(it, format)) {
                     *value = Value::text(text);

@@ -345,7 +345,7 @@ impl Coercion<'_> {
                      cast the column to TIMESTAMP in both terms",
                 );
             }
-            if let Some(format) = to.format().filter(|_| self.types().is_postgresql())
+            if let Some(format) = to.format().filter(|_| self.types().is_revised())
                 && let Some(Ok(text)) = value.string().map(|it| canonical_text(it, format))
             {
                 value = Value::text(text);

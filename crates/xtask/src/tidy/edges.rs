@@ -104,19 +104,67 @@ const EDGES: &[(&str, &[&str])] = &[
     ("materialize", &["stdx", "types", "state-machine", "storage", "rows", "parquet"]),
     ("lance", &["stdx", "types", "storage", "rows", "materialize", "text-search"]),
     ("export", &["stdx", "rows", "parquet", "lance"]),
+    ("semantics", &["stdx", "types", "functions", "sql", "rows", "state-machine", "materialize"]),
+    (
+        "scan",
+        &[
+            "stdx",
+            "text-search",
+            "types",
+            "sql",
+            "parquet",
+            "rows",
+            "state-machine",
+            "storage",
+            "materialize",
+            "semantics",
+        ],
+    ),
+    (
+        "relations",
+        &[
+            "types",
+            "functions",
+            "sql",
+            "parquet",
+            "rows",
+            "state-machine",
+            "storage",
+            "materialize",
+            "semantics",
+            "scan",
+        ],
+    ),
+    (
+        "system-tables",
+        &[
+            "types",
+            "sql",
+            "rows",
+            "state-machine",
+            "storage",
+            "materialize",
+            "semantics",
+            "scan",
+            "relations",
+        ],
+    ),
     (
         "query",
         &[
             "stdx",
+            "text-search",
             "types",
+            "functions",
+            "sql",
+            "rows",
             "state-machine",
             "storage",
-            "rows",
-            "functions",
-            "text-search",
-            "sql",
-            "parquet",
             "materialize",
+            "semantics",
+            "scan",
+            "relations",
+            "system-tables",
         ],
     ),
     ("ingest", &["stdx", "types", "rows"]),
@@ -191,7 +239,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("librocksdb", &["metastore"]),
     ("lance", &["lance"]),
     // The benchmarks measure it alone, as the limit of a query.
-    ("datafusion", &["query", "bench"]),
+    ("datafusion", &["query", "system-tables", "relations", "scan", "semantics", "bench"]),
     (
         "tonic",
         &[
@@ -230,7 +278,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("fuser", &["world"]),
     ("parquet", &["parquet", "ingest", "cli"]),
     // The state machine derives the encoding of its records; only `types::codec` frames and decodes.
-    ("bincode", &["types", "state-machine", "sql", "query"]),
+    ("bincode", &["types", "state-machine", "sql", "scan", "query"]),
 ];
 
 /// Crates that never see a column: they move bytes, or decide. Nor do those that the simulator is made of.

@@ -7,7 +7,14 @@ use super::Violation;
 use crate::source::Source;
 use crate::tree::Tree;
 
-const LAYERED: [&str; 2] = ["crates/engine/src/", "crates/query/src/"];
+const LAYERED: [&str; 6] = [
+    "crates/engine/src/",
+    "crates/query/src/",
+    "crates/system-tables/src/",
+    "crates/relations/src/",
+    "crates/scan/src/",
+    "crates/semantics/src/",
+];
 const TOP_LEVEL_FILES_MAX: usize = 20;
 const ENGINE: &str = LAYERED[0];
 

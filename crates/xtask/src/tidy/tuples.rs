@@ -8,7 +8,7 @@ use crate::source::Source;
 use crate::tree::Tree;
 
 /// How many each crate may have; any other has none. Only ever lower a number.
-const CEILINGS: [(&str, usize); 23] = [
+const CEILINGS: [(&str, usize); 27] = [
     ("crates/bench", 3),
     ("crates/cli", 3),
     ("crates/client", 1),
@@ -21,13 +21,17 @@ const CEILINGS: [(&str, usize); 23] = [
     ("crates/parquet", 2),
     ("crates/peer", 1),
     ("crates/postgres", 7),
-    ("crates/query", 108),
+    ("crates/query", 79),
+    ("crates/relations", 14),
     ("crates/rows", 1),
+    ("crates/scan", 8),
+    ("crates/semantics", 2),
     ("crates/server", 6),
     ("crates/sql", 4),
     ("crates/state-machine", 5),
     ("crates/stdx", 2),
     ("crates/storage", 2),
+    ("crates/system-tables", 5),
     ("jepsen/harness", 5),
     ("jepsen/world", 3),
     ("raft", 4),

@@ -7,7 +7,7 @@ use datafusion::common::ScalarValue;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs};
 
-use crate::cancellation::check_cancelled;
+use alluvium_semantics::cancellation::check_cancelled;
 
 /// Returns the distance for a call with one row, whose arguments are not NULL.
 pub(super) fn of_row(args: &ScalarFunctionArgs) -> PlanResult<ColumnarValue> {

@@ -21,8 +21,9 @@ use datafusion::optimizer::AnalyzerRule;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions as physical;
 
+use alluvium_semantics::functions::patterns::SHORT_BYTES_MAX;
+
 use super::Paced;
-use crate::functions::patterns::SHORT_BYTES_MAX;
 
 pub(super) fn is_short_literal(pattern: &Expr) -> bool {
     pattern

@@ -4,7 +4,11 @@
 
 use datafusion::sql::sqlparser::ast::{DataType as SqlType, Expr, Ident};
 
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_sql::parser::ddl::CreateIndex;
+use alluvium_sql::syntax::calls::arguments;
 use alluvium_state_machine::catalog;
 use alluvium_text_search::{Configuration, DEFAULT_CONFIGURATION, TSVECTOR};
 use alluvium_types::{
@@ -13,14 +17,10 @@ use alluvium_types::{
 };
 
 use super::IndexStatement;
-use crate::error::{Error, invalid, unsupported};
 use crate::plan::Planner;
 use crate::plan::formula::compile;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
 use crate::statement::ddl::Ddl;
 use crate::statement::{Change, checks, constraints, spelled};
-use alluvium_sql::syntax::calls::arguments;
 
 /// Removes parentheses, and the casts that PostgreSQL prints in a call of `to_tsvector`.
 fn bare(value: &Expr) -> &Expr {

@@ -1,12 +1,11 @@
 //! Index name lookup. An index is in the schema of its table, and is found by the search path.
 
-use alluvium_types::TEMPORARY_SCHEMA;
-
-use crate::catalog::postgres::relations::{IndexEntry, index_entries};
-use crate::error::Error;
-use crate::schemas;
-use crate::scope::QueryScope;
+use alluvium_relations::schemas;
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::Error;
 use alluvium_sql::syntax::{Relation, normalized};
+use alluvium_system_tables::catalog::postgres::relations::{IndexEntry, index_entries};
+use alluvium_types::TEMPORARY_SCHEMA;
 
 /// What a statement does with the index that it names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,16 +2,16 @@
 
 use datafusion::sql::sqlparser::ast::Ident;
 
+use alluvium_relations::search::description::column_names;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::Error;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::{Definition, IndexChange, NewIndex};
 
 use super::lookup::Purpose;
-use crate::error::Error;
 use crate::plan::Planner;
-use crate::scope::QueryScope;
-use crate::search::description::column_names;
-use crate::snapshot::DatasetAt;
 use crate::statement::Change;
 use crate::statement::ddl::{Ddl, DdlAction};
 

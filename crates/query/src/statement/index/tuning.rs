@@ -2,13 +2,13 @@
 
 use datafusion::sql::sqlparser::ast::Ident;
 
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::{Error, invalid};
 use alluvium_state_machine::catalog;
 use alluvium_types::{DataType, Field, Schema, TuningChange};
 
 use super::NamedIndex;
-use crate::error::{Error, invalid};
 use crate::plan::Planner;
-use crate::scope::QueryScope;
 
 /// The columns of an evaluation set: a vector, and the keys of the rows that it should find.
 pub const EVALUATION_COLUMNS: [&str; 2] = ["query", "expected"];

@@ -6,23 +6,23 @@ use std::sync::Arc;
 use datafusion::logical_expr::ExplainOption;
 use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
 
+use alluvium_relations::lower::{self, SessionCatalog};
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::sql::Statement;
+use alluvium_semantics::error::{Error, unsupported};
 use alluvium_sql::parser::{self, Sql};
 use alluvium_sql::statement::{self as bound, BoundStatement, Effect, Part, Plan, Write};
+use alluvium_sql::syntax::{is_write, precedence};
 use alluvium_sql::{Reading, WriteOptions};
 
 use super::catalog::Tables;
 use super::names::{Deletion, Resolved};
 use super::{Modification, NewRows, Returning, Step, Work};
-use crate::error::{Error, unsupported};
 use crate::exec::error_mapping::from_datafusion;
-use crate::lower::{self, SessionCatalog};
 use crate::plan::Planner;
 use crate::plan::bound::{Binding, BoundQuery};
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use crate::sql::Statement;
 use crate::statement::Change;
-use alluvium_sql::syntax::{is_write, precedence};
 
 /// What the parts of a bound statement need to become those of a [`Change`].
 struct Parts<'a> {

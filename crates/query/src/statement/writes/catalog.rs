@@ -6,6 +6,14 @@ use std::sync::Arc;
 use arrow::datatypes::{FieldRef, Schema as ArrowSchema};
 use datafusion::sql::sqlparser::ast;
 
+use alluvium_relations::lower::SessionCatalog;
+use alluvium_relations::name_lookup::TableOrView;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::snapshot::uncommitted::{BoundColumns, IntermediateTable};
+use alluvium_scan::table::DatasetTable;
+use alluvium_semantics::error::{Error, unsupported};
+use alluvium_sql::syntax::{Names, precedence};
 use alluvium_sql::{
     Argument, Call, Callee, Catalog, Columns, Definition, Error as BindError, Expr, FunctionKind,
     Intermediate, Rel, Signature, Table, WriteCatalog,
@@ -13,18 +21,10 @@ use alluvium_sql::{
 use alluvium_state_machine::catalog;
 use alluvium_types::{Constraint, Field, FieldId, Generated, Object, Schema, SequenceDefault};
 
-use crate::error::{Error, unsupported};
 use crate::exec::error_mapping::from_datafusion;
-use crate::lower::SessionCatalog;
-use crate::name_lookup::TableOrView;
 use crate::plan::columns::result_columns;
-use crate::scan::DatasetTable;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
-use crate::snapshot::uncommitted::{BoundColumns, IntermediateTable};
 use crate::statement::create_table::bound_columns;
 use crate::statement::{constraints, defaults};
-use alluvium_sql::syntax::{Names, precedence};
 
 pub(super) struct Tables<'a> {
     pub(super) session: SessionCatalog<'a>,
@@ -34,7 +34,7 @@ pub(super) struct Tables<'a> {
 }
 
 fn failed(error: impl Into<Error>) -> BindError {
-    crate::lower::to_binder(error.into().into())
+    alluvium_relations::lower::to_binder(error.into().into())
 }
 
 impl Tables<'_> {

@@ -13,16 +13,16 @@ use datafusion::sql::sqlparser::ast::{
     TableAlias, TableFactor, Visit, Visitor, With,
 };
 
-use alluvium_sql::{postgres_name, write_in};
-
-use super::names::write_of;
-use crate::error::Error;
-use crate::plan::Planner;
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::Error;
 use alluvium_sql::parser::compose;
 use alluvium_sql::syntax::walk::Walk as _;
 use alluvium_sql::syntax::{Names, Relation, has_subquery, tables_in};
+use alluvium_sql::{postgres_name, write_in};
+
+use super::names::write_of;
+use crate::plan::Planner;
 
 pub(super) struct Folder<'a> {
     pub(super) planner: &'a Planner,

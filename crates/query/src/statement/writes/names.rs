@@ -7,18 +7,18 @@ use datafusion::sql::sqlparser::ast::{
     TableFactor, TableObject, TableWithJoins, Value,
 };
 
+use alluvium_relations::name_lookup::prefer_lowercase;
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
+use alluvium_semantics::error::Error;
+use alluvium_sql::syntax::walk::WalkMut as _;
+use alluvium_sql::syntax::{has_subquery, locking, printed, tables_in};
 use alluvium_state_machine::catalog;
 
 use super::folding::Folder;
-use crate::error::Error;
-use crate::name_lookup::prefer_lowercase;
 use crate::plan::{Planner, row_locks};
-use crate::scope::QueryScope;
-use crate::snapshot::DatasetAt;
 use crate::statement::layout::is_range_of;
 use crate::statement::{Unqualified, relation_of};
-use alluvium_sql::syntax::walk::WalkMut as _;
-use alluvium_sql::syntax::{has_subquery, locking, printed, tables_in};
 
 /// The longest condition that the log records with a delete.
 const PREDICATE_BYTES_MAX: usize = 64 * 1024;

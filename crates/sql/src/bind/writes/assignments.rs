@@ -33,8 +33,7 @@ pub(super) struct Assigned {
 }
 
 /// Returns whether a column could lose digits of a number that became a double first.
-#[must_use]
-pub fn keeps_digits(column: &DataType) -> bool {
+pub(crate) fn keeps_digits(column: &DataType) -> bool {
     (column.is_numeric() || column.is_string()) && *column != DataType::Float64
 }
 
@@ -239,7 +238,8 @@ impl Binder<'_> {
                     operands[0] = operands[0].take().cast(unrounded_numeric(&own.data_type()));
                     element = SqlType::of(&unrounded_numeric(&element.data_type()));
                 }
-                let [name, to] = [column.name().clone(), element.data_type().to_string()].map(Expr::text);
+                let [name, to] =
+                    [column.name().clone(), element.data_type().to_string()].map(Expr::text);
                 operands.push(match element.format() {
                     Some(to) => Kind::Format { to, is_array: false }.of([value]),
                     None if element.is_text() => value.cast(DataType::Utf8),

@@ -57,7 +57,7 @@ pub enum AccessStatement {
         /// Whether there may be none.
         if_exists: bool,
     },
-    /// `GRANT` of a role, or of rights on one dataset or view.
+    /// `GRANT` of a role, or of privileges on one dataset or view.
     Grant {
         /// The user.
         user: String,
@@ -85,11 +85,11 @@ pub enum ParsedAccess {
     /// A statement that names no table or view.
     Whole(AccessStatement),
     /// `GRANT` or `REVOKE` on an object.
-    Rights {
+    Privileges {
         /// True for `GRANT`.
         gives: bool,
         /// The names of the privileges.
-        rights: BTreeSet<String>,
+        privileges: BTreeSet<String>,
         /// The parts of the object's name.
         on: Vec<Ident>,
         /// Whether that names a schema.
@@ -103,7 +103,7 @@ pub enum ParsedAccess {
 
 /// Reads what follows `GRANT` or `REVOKE`.
 pub(crate) fn privileges(words: &mut Cursor<'_>, gives: bool) -> Result<ParsedAccess, Error> {
-    words.rights(gives)
+    words.privileges(gives)
 }
 
 /// Reads a statement about a user, to its end.
@@ -212,7 +212,7 @@ impl Cursor<'_> {
     }
 
     /// Reads what is given or taken, and from whom.
-    fn rights(&mut self, gives: bool) -> Result<ParsedAccess, Error> {
+    fn privileges(&mut self, gives: bool) -> Result<ParsedAccess, Error> {
         let to = if gives { "TO" } else { "FROM" };
         if self.is(self.at + 1, to) {
             let role = self.role()?;
@@ -223,9 +223,9 @@ impl Cursor<'_> {
                 false => AccessStatement::Revoke { user, on: None, role: Some(role), keeps: None },
             }));
         }
-        let mut rights = BTreeSet::new();
+        let mut privileges = BTreeSet::new();
         loop {
-            rights.insert(self.ident()?.value.to_uppercase());
+            privileges.insert(self.ident()?.value.to_uppercase());
             if !self.sign(&Token::Comma) {
                 break;
             }
@@ -240,7 +240,7 @@ impl Cursor<'_> {
         }
         let is_schema = is_all || (!self.is(self.at + 1, to) && self.take("SCHEMA"));
         // In PostgreSQL, that gives no access to rows.
-        if gives && is_schema && !is_all && rights.contains("ALL") {
+        if gives && is_schema && !is_all && privileges.contains("ALL") {
             return Err(unsupported("GRANT ALL ON SCHEMA; use GRANT ALL ON ALL TABLES IN SCHEMA"));
         }
         self.take("TABLE");
@@ -249,9 +249,9 @@ impl Cursor<'_> {
             return Err(unsupported("more than one table in GRANT or REVOKE"));
         }
         self.expect(to)?;
-        Ok(ParsedAccess::Rights {
+        Ok(ParsedAccess::Privileges {
             gives,
-            rights,
+            privileges,
             on,
             is_schema,
             is_all_tables: is_all,

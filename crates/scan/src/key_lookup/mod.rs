@@ -1,0 +1,268 @@
+//! Finds the visible rows of a key without a scan (ADR 0052).
+//!
+//! Everything here is derived, bounded in memory and optional. A lookup reports no errors: where it
+//! fails or would be too large, the caller scans, and the scan says what is wrong.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use arrow::array::{ArrayRef, RecordBatch};
+use hash_index::HashIndex;
+use history::History;
+use key_index::KeyIndex;
+use layout::Layout;
+use parts::Parts;
+
+use alluvium_materialize::{KeyBounds as Bounds, read_delta};
+use alluvium_rows::{KeyEncoder, adapt, slice_bytes};
+use alluvium_state_machine::record::DeltaRecord;
+use alluvium_state_machine::{Key, Table, record_at};
+use alluvium_stdx::memory::scaled;
+use alluvium_types::{DatasetKey, Field, FileId, LogIndex, Schema, SchemaVersion};
+
+use crate::cache::lru::{Cache, FILE_PASSES, UNSEALED_PASSES};
+use crate::snapshot::DatasetAt;
+use crate::sources::Sources;
+use crate::spill::SpillDirectory;
+use crate::stats::QueryStats;
+use crate::stores::QueryStores;
+
+mod files;
+mod hash_index;
+mod history;
+pub mod key_index;
+pub mod layout;
+mod parts;
+mod unordered;
+
+/// The most keys of one lookup.
+pub const KEYS_MAX: usize = crate::snapshot::uncommitted::Part::KEYS_MAX;
+/// The most unsealed rows that a key lookup indexes in one step. With more, it scans.
+pub const LOOKUP_UNSEALED_ROWS_MAX: u64 = 128 * 1024;
+/// The most rows and bytes that one lookup returns: no memory pool accounts for them.
+const ROWS_MAX: usize = 1_024;
+const BYTES_MAX: u64 = 8 * MIB as u64;
+
+const MIB: usize = 1024 * 1024;
+const PARTS_CACHE_BYTES: usize = 64 * MIB;
+const HISTORY_CACHE_BYTES: usize = 64 * MIB;
+const DELTA_CACHE_BYTES: usize = 32 * MIB;
+const LAYOUT_CACHE_BYTES: usize = 32 * MIB;
+const INDEX_CACHE_BYTES: usize = 96 * MIB;
+const HASH_CACHE_BYTES: usize = 96 * MIB;
+const COLUMN_CACHE_BYTES: usize = 96 * MIB;
+/// What a cached value takes beside its contents.
+const ENTRY_BYTES: usize = 512;
+/// A lookup that must not block still reads this much of the log, which is in the page cache.
+const INLINE_LOG_BYTES: u64 = 64 * 1024;
+
+/// Why a lookup has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Miss {
+    /// It needs to read more than a lookup may on a client's thread.
+    WouldBlock,
+    /// Only a scan can tell.
+    NeedsScan,
+}
+
+impl<E: std::error::Error> From<E> for Miss {
+    fn from(error: E) -> Self {
+        tracing::debug!(target: "alluvium_query", %error, "a key lookup failed; scanning instead");
+        Self::NeedsScan
+    }
+}
+
+/// With the generation, which an erasure changes.
+type FileKey = (DatasetKey, FileId, u32);
+/// The rows of a delta, and their schema.
+type DecodedDelta = (Schema, Vec<RecordBatch>);
+
+/// What the lookups of an engine share. Only `building` is held across a read.
+pub struct KeyCaches {
+    /// At the newest index that was asked for.
+    parts: Mutex<Cache<DatasetKey, Parts>>,
+    /// By schema version, because the next may have another key.
+    histories: Mutex<Cache<(DatasetKey, SchemaVersion), Mutex<History>>>,
+    deltas: Mutex<Cache<(DatasetKey, LogIndex), DecodedDelta>>,
+    layouts: Mutex<Cache<FileKey, Layout>>,
+    /// By row group and first row.
+    indexes: Mutex<Cache<(FileKey, usize, usize), KeyIndex>>,
+    /// By segment.
+    hashes: Mutex<Cache<(FileKey, usize), HashIndex>>,
+    /// Held while a hash index is built, so that concurrent lookups build it once.
+    building: futures::lock::Mutex<()>,
+    spill: SpillDirectory,
+    /// By row group, column and first row.
+    columns: Mutex<Cache<(FileKey, usize, usize, usize), ArrayRef>>,
+}
+
+impl KeyCaches {
+    pub fn new(spill: SpillDirectory) -> Self {
+        Self {
+            parts: Mutex::new(Cache::new(scaled(PARTS_CACHE_BYTES))),
+            histories: Mutex::new(Cache::new(scaled(HISTORY_CACHE_BYTES))),
+            deltas: Mutex::new(Cache::new(scaled(DELTA_CACHE_BYTES))),
+            layouts: Mutex::new(Cache::new(scaled(LAYOUT_CACHE_BYTES))),
+            indexes: Mutex::new(Cache::new(scaled(INDEX_CACHE_BYTES))),
+            hashes: Mutex::new(Cache::new(scaled(HASH_CACHE_BYTES))),
+            building: futures::lock::Mutex::new(()),
+            spill,
+            columns: Mutex::new(Cache::new(scaled(COLUMN_CACHE_BYTES))),
+        }
+    }
+
+    pub fn clear(&self) {
+        lock(&self.parts).clear();
+        lock(&self.histories).clear();
+        lock(&self.deltas).clear();
+        lock(&self.layouts).clear();
+        lock(&self.indexes).clear();
+        lock(&self.hashes).clear();
+        lock(&self.columns).clear();
+    }
+
+    pub fn evict_unused(&self) {
+        lock(&self.parts).evict_unused(UNSEALED_PASSES);
+        lock(&self.histories).evict_unused(FILE_PASSES);
+        lock(&self.deltas).evict_unused(UNSEALED_PASSES);
+        lock(&self.layouts).evict_unused(UNSEALED_PASSES);
+        lock(&self.hashes).evict_unused(FILE_PASSES);
+        // Updates replace files quickly, and a page costs little to decode again.
+        lock(&self.indexes).evict_unused(UNSEALED_PASSES);
+        lock(&self.columns).evict_unused(UNSEALED_PASSES);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A lookup in one table at one index.
+pub struct Lookup<'a> {
+    pub caches: &'a KeyCaches,
+    pub sources: &'a Sources,
+    pub stores: &'a QueryStores,
+    pub stats: &'a QueryStats,
+    pub dataset: &'a DatasetAt,
+    /// The positions of the columns to return, without repeats.
+    pub columns: &'a [usize],
+    /// Whether it may read files, or much of the log.
+    pub may_block: bool,
+}
+
+/// The rows that a lookup has found so far, one in each batch.
+#[derive(Default)]
+struct Found {
+    rows: Vec<RecordBatch>,
+    bytes: u64,
+    /// The estimated size of the key indexes that it has used.
+    index_bytes: usize,
+    /// Those indexes, by file, row group and first row.
+    indexes: BTreeSet<(FileId, usize, usize)>,
+    /// The rows for which it has built hash indexes.
+    indexed_rows: usize,
+}
+
+impl Found {
+    fn push(&mut self, row: RecordBatch) -> Result<(), Miss> {
+        self.bytes += slice_bytes(&row);
+        self.rows.push(row);
+        if self.rows.len() <= ROWS_MAX && self.bytes <= BYTES_MAX {
+            Ok(())
+        } else {
+            Err(Miss::NeedsScan)
+        }
+    }
+}
+
+impl Lookup<'_> {
+    /// Returns the visible rows of distinct encoded keys, one in each batch.
+    pub async fn rows(&self, keys: &[Vec<u8>]) -> Result<Vec<RecordBatch>, Miss> {
+        let parts = self.parts()?;
+        let histories = self.histories(&parts, keys)?;
+        let (mut found, mut files_read) = (Found::default(), 0);
+        for file in &parts.files {
+            let mut is_read = false;
+            for (key, history) in keys.iter().zip(&histories) {
+                if file.may_have(key, history.deleted_at) {
+                    is_read = true;
+                    self.read_file(file, parts.rows, (key, history.deleted_at), &mut found).await?;
+                }
+            }
+            files_read += usize::from(is_read);
+        }
+        for (delta, row) in histories.iter().flat_map(|history| &history.rows) {
+            self.read_log(*delta, *row, &mut found)?;
+        }
+        self.stats.note_files(files_read, parts.files.len() - files_read);
+        Ok(found.rows)
+    }
+
+    fn allow_blocking(&self) -> Result<(), Miss> {
+        if self.may_block { Ok(()) } else { Err(Miss::WouldBlock) }
+    }
+
+    /// Adds a row of a delta, unless a file has taken the delta's place.
+    fn read_log(&self, index: LogIndex, mut row: usize, found: &mut Found) -> Result<(), Miss> {
+        let (dataset, view) = (self.dataset, &self.sources.view);
+        let key = Key::delta(dataset.key(), index);
+        let delta: Option<DeltaRecord> =
+            dataset.guard(view, |view| Ok(record_at(view, Table::Delta, &key, dataset.at)?))?;
+        let Some(delta) = delta else { return Ok(()) };
+        if delta.entries.is_empty() {
+            return Err(Miss::NeedsScan);
+        }
+        let cached = lock(&self.caches.deltas).get(&(dataset.key(), index));
+        let decoded = match cached {
+            Some(decoded) => decoded,
+            None => {
+                let decoded = Arc::new(self.decode(index, &delta)?);
+                let bytes = usize::try_from(delta.bytes)? + 4 * ENTRY_BYTES;
+                lock(&self.caches.deltas).put((dataset.key(), index), Arc::clone(&decoded), bytes);
+                self.stats.note_bytes(delta.bytes);
+                decoded
+            }
+        };
+        let (schema, batches) = decoded.as_ref();
+        for batch in batches {
+            if row < batch.num_rows() {
+                return found.push(self.as_result(&batch.slice(row, 1), schema)?);
+            }
+            row -= batch.num_rows();
+        }
+        Err(Miss::NeedsScan)
+    }
+
+    fn decode(&self, index: LogIndex, delta: &DeltaRecord) -> Result<DecodedDelta, Miss> {
+        if INLINE_LOG_BYTES < delta.bytes {
+            self.allow_blocking()?;
+        }
+        let schema = self.dataset.schema_version(&self.sources.view, delta.schema_version)?;
+        let batches = read_delta(self.sources.log.as_ref(), delta, index, &schema)?;
+        Ok((schema, batches))
+    }
+
+    /// Returns a copy of the wanted columns of a row that was written under `schema`. A slice would
+    /// keep its whole page in memory.
+    fn as_result(&self, row: &RecordBatch, schema: &Schema) -> Result<RecordBatch, Miss> {
+        let fields = self.columns.iter().map(|at| self.dataset.schema.fields[*at].clone());
+        let wanted = Schema { fields: fields.collect(), key_columns: Vec::new() };
+        let row = adapt(row, schema, &wanted)?;
+        let first = arrow::array::UInt32Array::from(vec![0]);
+        let copy = |column| arrow::compute::take(column, &first, None);
+        let columns = row.columns()[..self.columns.len()].iter().map(|it| copy(it.as_ref()));
+        let schema = Arc::new(self.dataset.arrow.project(self.columns)?);
+        Ok(RecordBatch::try_new(schema, columns.collect::<Result<_, _>>()?)?)
+    }
+}
+
+/// Encodes values of one key column. A key is the concatenation of its columns' encodings.
+pub(crate) fn encode_column(field: &Field, values: ArrayRef) -> Result<Vec<Vec<u8>>, Miss> {
+    let schema = Schema { fields: vec![field.clone()], key_columns: vec![field.name.clone()] };
+    let (batch, mut encoded) = (RecordBatch::try_from_iter([(&field.name, values)])?, Vec::new());
+    KeyEncoder::new(&schema)?.encode_rows(&batch, |_, key| {
+        encoded.push(key.to_vec());
+        Ok(())
+    })?;
+    Ok(encoded)
+}

@@ -1,0 +1,408 @@
+//! The DataFusion table provider: data files, unsealed rows and uncommitted rows as one table.
+//!
+//! Planning touches neither an object store nor the log, except to look up keys.
+//!
+//! Invariant INV-Q4: the hidden index column is in no schema that leaves this module, so no
+//! statement can name it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use by_key::KeyRows;
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
+use datafusion::catalog::{Session, TableProvider};
+use datafusion::common::DFSchema;
+use datafusion::datasource::TableType;
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::utils::conjunction;
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
+use datafusion::physical_expr::expressions::{Column, cast};
+use datafusion::physical_plan::empty::EmptyExec;
+use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::union::UnionExec;
+use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
+use index::IndexSearch;
+use log_rows::empty_scan;
+use views::comparing_views;
+
+use alluvium_materialize::lance::index::segment_column;
+use alluvium_semantics::error::Error;
+use alluvium_state_machine::catalog::{self, FileList};
+use alluvium_state_machine::record::IndexRecord;
+use alluvium_types::Incarnation;
+
+use crate::scope::QueryScope;
+use crate::snapshot::not_hidden::NotHidden;
+use crate::snapshot::uncommitted::{ChangedRows, Part};
+use crate::snapshot::{Contents, DatasetAt};
+
+#[macro_use]
+pub mod provider;
+
+mod by_key;
+pub mod index;
+pub mod local_files;
+mod log_rows;
+mod lookup;
+mod parquet;
+
+pub mod search_exec;
+pub mod shares;
+mod spooled;
+pub mod views;
+pub mod whole_file;
+
+pub use log_rows::{LogScan, written_rows};
+pub use parquet::FileScan;
+
+/// A dataset at an index.
+#[derive(Debug, Clone)]
+pub struct DatasetTable {
+    dataset: Arc<DatasetAt>,
+    scope: Arc<QueryScope>,
+    /// With it, the scan leaves out the indexed rows that the search cannot return.
+    search: Option<Arc<IndexSearch>>,
+    /// With them, it reads nothing else.
+    key_rows: Option<KeyRows>,
+    /// The table's schema, in which some text columns may be string views.
+    schema: SchemaRef,
+    /// Its number in the query's statistics.
+    reference: usize,
+    /// The predicate of a scan, for the files that it reads with string views.
+    view_predicate: Option<Arc<dyn PhysicalExpr>>,
+}
+
+impl DatasetTable {
+    /// Returns the OID of the table and the number of a column, if a result names its sources.
+    pub fn source_of(&self, position: usize) -> Result<Option<(i32, i16)>, Error> {
+        let is_stored = position < self.dataset.schema.fields.len();
+        let number = i16::try_from(position + 1).ok().filter(|_| is_stored);
+        Ok(self.scope.source_oid(&self.dataset)?.zip(number))
+    }
+
+    pub fn new(dataset: DatasetAt, scope: Arc<QueryScope>) -> Self {
+        let reference = scope.stats.note_dataset(dataset.key(), dataset.name());
+        scope.stats.note_name(dataset.name(), dataset.at, scope.at);
+        let (schema, dataset) = (Arc::clone(&dataset.arrow), Arc::new(dataset));
+        Self {
+            dataset,
+            scope,
+            search: None,
+            key_rows: None,
+            schema,
+            reference,
+            view_predicate: None,
+        }
+    }
+
+    pub fn dataset(&self) -> &DatasetAt {
+        &self.dataset
+    }
+
+    pub fn scope(&self) -> &QueryScope {
+        &self.scope
+    }
+
+    /// Returns the files that a scan reads, and its rows including the deleted ones.
+    pub fn files_and_rows(&self) -> Result<(Arc<FileList>, u64), Error> {
+        let uncommitted = self.changes().map_or(0, |it| it.rows.len() as u64);
+        if self.is_uncommitted() {
+            return Ok((Arc::default(), uncommitted));
+        }
+        let Contents { files, deltas } = self.contents()?;
+        let sealed = files.live.iter().filter_map(|it| it.attested()).map(|it| it.rows);
+        let rows: u64 = sealed.chain(deltas.iter().map(|it| it.1.rows)).sum();
+        Ok((files, rows + uncommitted))
+    }
+
+    /// Returns whether other nodes would see the same rows.
+    pub fn is_committed(&self) -> bool {
+        !self.is_uncommitted()
+            && self.changes().is_none_or(ChangedRows::is_empty)
+            && self.scope.pending.part_of(self.dataset.key()).is_none()
+    }
+
+    /// Returns whether a transaction has created the table or replaced all its rows.
+    fn is_uncommitted(&self) -> bool {
+        self.dataset.key().incarnation == Incarnation::UNMADE
+            || self.changes().is_some_and(|changed| changed.is_all)
+    }
+
+    /// Returns the indexes that find rows by a column.
+    pub fn indexes_on(&self, column: &str) -> Result<Vec<IndexRecord>, Error> {
+        let mut indexes = catalog::usable_indexes(
+            self.scope.sources.view.as_ref(),
+            self.dataset.key(),
+            &self.dataset.schema,
+        )?;
+        indexes.retain(|index| {
+            segment_column(index, &self.dataset.schema).is_some_and(|it| it.name == column)
+        });
+        Ok(indexes)
+    }
+
+    /// Returns the table with a scan that uses an index, unless the session forbids that.
+    pub fn searching(&self, search: IndexSearch) -> Option<Self> {
+        self.scope.allows_indexes().then(|| Self { search: Some(Arc::new(search)), ..self.clone() })
+    }
+
+    /// Returns the table with the text columns among `names` as string views, if there is one. The
+    /// filters of its scan may read them only in ways that [`comparing_views`] rewrites.
+    pub fn with_views(&self, names: &[&str]) -> Option<Self> {
+        let as_view = |field: &FieldRef| match *field.data_type() == DataType::Utf8
+            && names.contains(&field.name().as_str())
+        {
+            true => Arc::new(Field::clone(field).with_data_type(DataType::Utf8View)),
+            false => Arc::clone(field),
+        };
+        let fields: Fields = self.schema.fields().iter().map(as_view).collect();
+        let schema = Arc::new(Schema::new_with_metadata(fields, self.schema.metadata().clone()));
+        (schema != self.schema).then(|| Self { schema, ..self.clone() })
+    }
+
+    fn view_predicate(
+        &self,
+        state: &dyn Session,
+        filters: &[Expr],
+    ) -> PlanResult<Option<Arc<dyn PhysicalExpr>>> {
+        let filter = conjunction(filters.iter().cloned());
+        let Some(filter) = filter.filter(|_| self.schema != self.dataset.arrow) else {
+            return Ok(None);
+        };
+        let is_view = |name: &str| {
+            self.schema.field_with_name(name).is_ok_and(|it| *it.data_type() == DataType::Utf8View)
+        };
+        let schema = DFSchema::try_from(alluvium_rows::with_index(&self.schema))?;
+        state.create_physical_expr(comparing_views(filter, is_view)?, &schema).map(Some)
+    }
+
+    /// Casts the columns of one part of a scan that it has not read as views itself.
+    fn as_views(
+        &self,
+        part: Arc<dyn ExecutionPlan>,
+        projection: &[usize],
+    ) -> PlanResult<Arc<dyn ExecutionPlan>> {
+        let (found, mut columns, mut is_cast) = (part.schema(), Vec::new(), false);
+        for (place, wanted) in projection.iter().map(|it| self.schema.field(*it)).enumerate() {
+            let mut column: Arc<dyn PhysicalExpr> = Arc::new(Column::new(wanted.name(), place));
+            if *wanted.data_type() == DataType::Utf8View
+                && *found.field(place).data_type() == DataType::Utf8
+            {
+                (column, is_cast) = (cast(column, &found, DataType::Utf8View)?, true);
+            }
+            columns.push((column, wanted.name().clone()));
+        }
+        Ok(if is_cast { Arc::new(ProjectionExec::try_new(columns, part)?) } else { part })
+    }
+
+    /// Returns the columns that tell its rows apart, if there are any.
+    pub fn key_columns(&self) -> &[String] {
+        &self.dataset.schema.key_columns
+    }
+
+    fn contents(&self) -> Result<Contents, Error> {
+        let (dataset, scope) = (&self.dataset, &self.scope);
+        let Contents { mut files, mut deltas } = dataset.contents(&scope.sources.view)?;
+        let part = scope.pending.part_of(dataset.key());
+        if self.changes().is_some_and(ChangedRows::loses_files) || part.is_some() {
+            Arc::make_mut(&mut files)
+                .live
+                .retain(|file| scope.pending.shows_file(dataset.key(), file.file));
+        }
+        if matches!(part, Some(Part::File(_) | Part::Uncommitted))
+            || self.changes().is_some_and(|it| it.loses_unsealed)
+        {
+            deltas.clear();
+        }
+        Ok(Contents { files, deltas })
+    }
+
+    fn plan(
+        &self,
+        state: &dyn Session,
+        projection: Vec<usize>,
+        predicate: Option<&Arc<dyn PhysicalExpr>>,
+    ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
+        if let Some(rows) = &self.key_rows {
+            return Ok(vec![rows.plan(&projection)?]);
+        }
+        let (dataset, scope) = (&self.dataset, &self.scope);
+        let Contents { files, deltas } = self.contents()?;
+        let (total, matching) =
+            (files.live.len(), scope.file_statistics.matching(dataset, &files.live, predicate));
+        let mut files = dataset.records(&scope.sources.view, matching)?;
+        // For the error of a read, which knows a file only by its key.
+        let owners = BTreeSet::from_iter(files.iter().map(|file| file.owner(dataset.key())));
+        scope.stats.note_owners(owners, dataset.name());
+        let partitions = state.config().target_partitions();
+        let is_pinned = scope.pins.wants(scope.sources.view.as_ref(), dataset.key())?;
+        let projected = &projection;
+        // A transaction's deletes, and index searches, read keys in the table's own types.
+        let is_plain = self.search.is_none() && scope.pending.of(dataset.key()).is_none();
+        let views = Some(&self.schema).filter(|schema| is_plain && **schema != dataset.arrow);
+        let scan = FileScan {
+            dataset,
+            scope,
+            projection: projected,
+            predicate,
+            partitions,
+            is_pinned,
+            views: views.map(|schema| (schema, self.view_predicate.as_ref())),
+        };
+        let pruned = total - files.len();
+        let mut parts = match &self.search {
+            Some(search) => index::plan(state, &scan, search, &mut files)?,
+            None => Vec::new(),
+        };
+        parts.extend(scan.plan(&files, pruned)?);
+        let columns = projection.clone();
+        // Deltas are pruned by what this node has cached, and all nodes must get the same plan.
+        let is_divisible = state.config().get_extension::<shares::Divisible>().is_some();
+        let predicate = predicate.filter(|_| !is_divisible);
+        let scan = LogScan { dataset, scope, projection: columns, predicate, partitions };
+        parts.extend(scan.plan(deltas)?);
+        if is_divisible {
+            parts = parts
+                .into_iter()
+                .map(|it| shares::padded(it, partitions))
+                .collect::<PlanResult<_>>()?;
+        }
+        if parts.is_empty() {
+            // So that EXPLAIN says at which index there is nothing, and of how many files.
+            parts.push(empty_scan(dataset, scope, projection, total)?);
+        }
+        Ok(parts)
+    }
+
+    /// Returns the transaction's changes, unless the scan reads the past.
+    fn changes(&self) -> Option<&ChangedRows> {
+        self.scope.pending.of(self.dataset.key()).filter(|_| self.dataset.at == self.scope.at)
+    }
+
+    /// Returns the table with the rows of the keys that the filters name, if a lookup finds them.
+    async fn with_key_rows(&self, filters: &[Expr], projection: &[usize]) -> Option<Self> {
+        let keys = match self.scope.pending.part_of(self.dataset.key()) {
+            Some(Part::Keys(keys)) => keys.clone(),
+            Some(Part::File(_) | Part::Unsealed | Part::Uncommitted) => None,
+            None => by_key::keys_of(&self.dataset, filters).filter(|_| self.search.is_none()),
+        };
+        self.scope.stats.note_scan(self.reference, keys.clone());
+        let keys = keys.filter(|_| self.dataset.key().incarnation != Incarnation::UNMADE)?;
+        // A lookup reads all files of the snapshot.
+        let keys = Some(keys).filter(|_| !self.changes().is_some_and(ChangedRows::loses_files))?;
+        Some(Self { key_rows: Some(KeyRows::find(self, &keys, projection).await?), ..self.clone() })
+    }
+
+    /// Returns the rows of the log at the index, with what a transaction changed laid over them.
+    fn parts(
+        &self,
+        state: &dyn Session,
+        projection: &[usize],
+        predicate: Option<&Arc<dyn PhysicalExpr>>,
+    ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
+        let dataset = &self.dataset;
+        let changed = self.changes();
+        let mut parts = match changed.filter(|changed| !changed.hidden.is_empty()) {
+            _ if self.is_uncommitted() => Vec::new(),
+            None => self.plan(state, projection.to_vec(), predicate)?,
+            Some(changed) => self.without(&changed.hidden, state, projection, predicate)?,
+        };
+        let part = self.scope.pending.part_of(dataset.key());
+        let changed = changed.filter(|_| !matches!(part, Some(Part::File(_) | Part::Unsealed)));
+        if let Some(ChangedRows { rows, .. }) = changed.filter(|changed| !changed.rows.is_empty()) {
+            parts.push(spooled::plan(rows, &dataset.arrow, projection)?);
+        }
+        Ok(parts)
+    }
+
+    /// Returns the rows of the log without those that have one of the keys.
+    fn without(
+        &self,
+        hidden: &Arc<BTreeSet<Vec<u8>>>,
+        state: &dyn Session,
+        projection: &[usize],
+        predicate: Option<&Arc<dyn PhysicalExpr>>,
+    ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
+        let arrow = &self.dataset.arrow;
+        let (mut read, mut keys) = (projection.to_vec(), Vec::new());
+        for name in &self.dataset.schema.key_columns {
+            let column = arrow.index_of(name)?;
+            let place = read.iter().position(|read| *read == column).unwrap_or_else(|| {
+                read.push(column);
+                read.len() - 1
+            });
+            keys.push(Arc::new(Column::new(name, place)) as Arc<dyn PhysicalExpr>);
+        }
+        let wanted = projection.iter().enumerate().map(|(place, column)| {
+            let name = arrow.field(*column).name();
+            (Arc::new(Column::new(name, place)) as Arc<dyn PhysicalExpr>, name.clone())
+        });
+        let wanted: Vec<_> = wanted.collect();
+        let left = |part: Arc<dyn ExecutionPlan>| {
+            let is_left = Arc::new(NotHidden::new(&self.dataset, hidden, keys.clone())?);
+            let left = Arc::new(FilterExec::try_new(is_left, part)?);
+            Ok(Arc::new(ProjectionExec::try_new(wanted.clone(), left)?) as Arc<dyn ExecutionPlan>)
+        };
+        self.plan(state, read, predicate)?.into_iter().map(left).collect()
+    }
+}
+
+impl TableProvider for DatasetTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.schema)
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::Base
+    }
+
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> PlanResult<Vec<TableProviderFilterPushDown>> {
+        // Statistics rule out files, row groups and pages; rows are filtered above the scan.
+        Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
+    }
+
+    delegate_scan!(DatasetTable);
+}
+
+impl DatasetTable {
+    async fn plan_scan(
+        &self,
+        state: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+        _limit: Option<usize>,
+    ) -> PlanResult<Arc<dyn ExecutionPlan>> {
+        let all = || (0..self.dataset.arrow.fields().len()).collect();
+        let projection = projection.cloned().unwrap_or_else(all);
+        let schema = DFSchema::try_from(Arc::clone(&self.dataset.arrow_with_index))?;
+        let predicate = conjunction(filters.iter().cloned())
+            .map(|filter| state.create_physical_expr(filter, &schema))
+            .transpose()?;
+        let by_lookup = match (self.with_key_rows(filters, &projection).await, &self.search) {
+            (None, None) => {
+                lookup::choose(self, filters)?.and_then(|search| self.searching(search))
+            }
+            (by_key, _) => by_key,
+        };
+        let view_predicate = self.view_predicate(state, filters)?;
+        let table = Self { view_predicate, ..by_lookup.unwrap_or_else(|| self.clone()) };
+        let parts = table.parts(state, &projection, predicate.as_ref())?;
+        let parts = parts.into_iter().map(|part| self.as_views(part, &projection));
+        let mut parts = parts.collect::<PlanResult<Vec<_>>>()?;
+        match (parts.pop(), parts.is_empty()) {
+            (None, _) => {
+                let empty = Arc::new(self.schema.project(&projection)?);
+                Ok(Arc::new(EmptyExec::new(empty)))
+            }
+            (Some(only), true) => Ok(only),
+            (Some(last), false) => {
+                parts.push(last);
+                UnionExec::try_new(parts)
+            }
+        }
+    }
+}
