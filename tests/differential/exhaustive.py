@@ -28,7 +28,6 @@ DIFFERENCES = {
     rf"|nullif\(({TIME}, (span|interval)|span, {TIME})|NULL \* clock|clock [*/] NULL",
     "the type of a shift": r"i[28] << (i4|4|\$1)",
     "a parameter that stays text": r"LATERAL \(VALUES .*\$1|(ints|words) \|\| \$1",
-    "bytea in LIKE": r"(raw|bytea) LIKE|LIKE raw",
     "gcd of a numeric": rf"gcd\(.*{NUMERIC}",
     "a string or NULL that decides the function": r"(gcd|bool_or)\('[^']*'[,)]|NULL - (word|code)",
     "an interval of over 292 years in hours": r"'10000000001'.*(interval|RETURNING span)",

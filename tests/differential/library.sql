@@ -48,3 +48,13 @@ SET TIME ZONE 'America/Santiago'
 SELECT * FROM generate_series(DATE '2024-09-06', TIMESTAMPTZ '2024-09-10 12:00', '1 day')
 SET TIME ZONE 'Europe/Berlin'
 SELECT generate_series(TIMESTAMPTZ '2025-04-30 02:30', TIMESTAMPTZ '2025-01-01', '-1 month'), generate_series(TIMESTAMPTZ '2024-10-26 02:30', TIMESTAMPTZ '2024-10-29', '1 day')
+-- Documents as tsvectors, trim_scale, unistr and LIKE of bytea.
+SELECT to_tsvector('english', d::jsonb)::text, to_tsvector('simple', d::json)::text FROM (VALUES ('{"zz": "the cats\nsat", "a": ["in", "a hat", 1]}'), ('null'), ('"x"')) v (d)
+SELECT jsonb_to_tsvector('english', '{"key": "it is", "n": -1.5, "on": true, "z": null}', f::jsonb)::text FROM (VALUES ('"all"'), ('["Key", "boolean"]'), ('"numeric"'), ('[]')) v (f)
+SELECT json_to_tsvector('{}', '"other"')
+SELECT trim_scale(1.500)::text, trim_scale(g * 0.250)::text, trim_scale(100), trim_scale('2.0') FROM generate_series(1, 2) g
+SELECT unistr('d\0061t\+000061 \u00e4\U0001F600\D83D\DE00 \\')
+SELECT unistr('\D83D')
+SELECT unistr('\12')
+SELECT '\x00ff61'::bytea LIKE '__a', 'abc'::bytea NOT LIKE 'a%'::bytea, nullif(1.1::real, 1.1)
+SELECT FROM generate_series(1, 3) EXCEPT ALL SELECT FROM generate_series(1, 2)

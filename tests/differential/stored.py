@@ -16,15 +16,39 @@ from results import Result
 from run import STOP_SIGNALS, exit_on_signal
 from servers import Alluvium
 
-NUMBER = r"(\bi[248]\b|sized|f[48]\b|(?<![\w'.:-])(4|2\.5)\b|::(smallint|bigint|numeric|real|double))"
-TIME = r"(day\b|clock|wall|instant|span|interval|::(date|time))"
+NUMBER = r"(\bi[248]\b|sized|f[48]\b|[ (\[](4|2\.5)\b|::(smallint|bigint|numeric|real|double))"
+TIME = r"(\bday\b|clock|wall|instant|span|interval|::(date|time))"
+CHOICE = r"( [=<] | IN |BETWEEN|DISTINCT|ANY|CASE|coalesce|greatest|nullif|ARRAY|UNION|EXC|VALUES)"
 # The wrong results that the changelog lists for both dialects, by the queries that show them.
 CORRECTIONS = {
-    "a time that is compared with a number": rf"^(?!.*\)::)(?=.*{NUMBER})(?=.*{TIME})"
-    r".*( [=<] | IN |BETWEEN|DISTINCT|nullif|greatest|EXCEPT)",
-    "a number of one or two digits as a time": r"\((word|'-?\d+'.*)\)::time ",
+    "a number as a time": rf"^(?=.*{NUMBER})(?=.*{TIME}).*{CHOICE}",
+    "two digits as a time": r"^(?=.*(\bword\b|'-?\d+')).*(clock|::time\b)",
     "NULL in the arithmetic of times": r"NULL [-+] (day|clock)|(day|clock) [-+] NULL",
+    "NaN for too many places": r"trunc\(sized,(i8|'10000000001')",
+    "the trailing zeros of a cast": r"(VALUES|RECURSIVE).*'3'::numeric",
 }
+# Each kind of stored SQL, with expressions that the PostgreSQL dialect has corrected since.
+DEFINITIONS = [
+    r"""CREATE TABLE rules (id int, word text CHECK (word ~ '\bab'), price numeric(6, 2),
+        whole text GENERATED ALWAYS AS (floor(price)::text) STORED,
+        first text DEFAULT regexp_replace('ab', 'a|ab', '-'))""",
+    r"CREATE VIEW filtered AS SELECT id, word FROM rules WHERE word ~ 'ab\b'",
+    "CREATE VIEW computed AS SELECT id, ceil(price)::text AS up FROM rules",
+]
+USES = [
+    "INSERT INTO rules (id, word, price) VALUES (1, 'ab', 1.5) RETURNING whole, first",
+    "UPDATE rules SET price = 2.5 RETURNING whole",
+    "SELECT id FROM filtered",
+    "SELECT up FROM computed",
+    "DELETE FROM rules RETURNING id",
+]
+# These store the texts again.
+RENAMES = [
+    "ALTER TABLE rules RENAME word TO other",
+    "ALTER TABLE rules RENAME other TO word",
+    "ALTER TABLE rules RENAME price TO other",
+    "ALTER TABLE rules RENAME other TO price",
+]
 ROWS = re.compile(r"(_agg|_or|_pop|min|max|sum|avg|count|series|unnest)\(")
 SELECT = re.compile(r"SELECT (?!.*(?:FROM kinds|OVER).* FROM kinds)(.*) FROM kinds")
 # The columns of one view, for the expressions that return one row each.
@@ -37,7 +61,8 @@ def observed(server, query):
     if not isinstance(result, Result):
         return str(result)
     return [
-        (own, sorted(str(row[nth]) for row in result.rows)) for nth, own in enumerate(result.types)
+        (own, sorted(str(row[nth]) for row in result.rows))
+        for nth, own in enumerate(result.types)
     ]
 
 
@@ -63,7 +88,9 @@ def store(server, group, views):
         query = f"SELECT {', '.join(items)} FROM kinds"
     columns = ", ".join(f"c{nth}" for nth in range(len(group)))
     created = outcome(server, f"CREATE OR REPLACE VIEW {name} ({columns}) AS {query}")
-    before = observed(server, f"SELECT * FROM {name}") if isinstance(created, Result) else ""
+    before = (
+        observed(server, f"SELECT * FROM {name}") if isinstance(created, Result) else ""
+    )
     if not isinstance(before, str):
         views[name] = (group, before)
         return
@@ -75,37 +102,60 @@ def store(server, group, views):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--binary", type=Path, required=True, help="the alluvium binary")
-    parser.add_argument("--released", type=Path, required=True, help="the binary of 9db9ac46")
-    parser.add_argument("--dialect", default="postgresql", help="the dialect (postgresql)")
-    parser.add_argument("--part", type=int, default=0, help="which part to run, from 0 (0)")
+    parser.add_argument(
+        "--binary", type=Path, required=True, help="the alluvium binary"
+    )
+    parser.add_argument(
+        "--released", type=Path, required=True, help="the binary of 9db9ac46"
+    )
+    parser.add_argument(
+        "--dialect", default="postgresql", help="the dialect (postgresql)"
+    )
+    parser.add_argument(
+        "--part", type=int, default=0, help="which part to run, from 0 (0)"
+    )
     parser.add_argument("--parts", type=int, default=1, help="the number of parts (1)")
     options = parser.parse_args()
     for number in STOP_SIGNALS:
         signal.signal(number, exit_on_signal)
-    queries = (it for it, value in statements() if value is None and not it.startswith("INSERT"))
+    queries = (
+        it
+        for it, value in statements()
+        if value is None and not it.startswith("INSERT")
+    )
     queries = list(dict.fromkeys(queries))[options.part :: options.parts]
-    queries = [it for it in queries if not any(re.search(c, it) for c in CORRECTIONS.values())]
-    views, compared, failures = {}, 0, 0
+    queries = [
+        it for it in queries if not any(re.search(c, it) for c in CORRECTIONS.values())
+    ]
+    views, agree = {}, []
+
+    def compare(query, before, now):
+        agree.append(now == before and not isinstance(now, str))
+        if not agree[-1]:
+            print(f"{query}\n  released: {before}\n  now:      {now}")
+
     with Alluvium(options.released) as server:
         server.execute(f"ALTER SYSTEM SET dialect = '{options.dialect}'")
-        for statement in SETUP:
+        for statement in (*SETUP, *DEFINITIONS):
             server.execute(statement)
+        uses = [observed(server, it) for it in USES]
         for group in groups(server, queries):
             store(server, group, views)
         server.binary = options.binary.resolve()
         server.restart()
+        for changes in ([], RENAMES):
+            for statement in changes:
+                server.execute(statement)
+            for statement, before in zip(USES, uses):
+                compare(statement, before, observed(server, statement))
         for name, (group, before) in views.items():
             after = observed(server, f"SELECT * FROM {name}")
             for nth, query in enumerate(group):
-                compared += 1
-                now = after if isinstance(after, str) else after[nth]
-                if now == before[nth]:
-                    continue
-                failures += 1
-                print(f"{query}\n  released: {before[nth]}\n  now:      {now}")
-    print(f"{compared} stored queries: {failures} failures")
-    return 1 if failures or not compared else 0
+                compare(
+                    query, before[nth], after if isinstance(after, str) else after[nth]
+                )
+    print(f"{sum(agree)} of {len(agree)} stored queries agree with the release")
+    return 0 if views and all(agree) else 1
 
 
 if __name__ == "__main__":

@@ -52,3 +52,13 @@ MERGE INTO first USING (VALUES (5), (6)) s (k) ON id = k WHEN MATCHED THEN UPDAT
 SELECT * FROM first
 DROP TABLE numbers, arms, items, feed, first, second
 DROP SEQUENCE tickets
+-- Subscripts of a document, at any depth.
+CREATE TABLE nested (id INT, doc JSONB, ids INT[])
+INSERT INTO nested VALUES (1, NULL, '{1}'), (2, '{"a": [{"b": 1}], "c": 2}', NULL)
+UPDATE nested SET doc['a'][id]['b'] = to_jsonb(id), ids[1] = 2.5 RETURNING *
+UPDATE nested SET doc['a'][-1]['d']['0'] = NULL RETURNING doc
+UPDATE nested SET doc['c']['d'] = '1'
+UPDATE nested SET doc['a']['b'] = '1'
+UPDATE nested SET doc['a'][NULL] = '1'
+UPDATE nested SET ids[1] = true
+DROP TABLE nested

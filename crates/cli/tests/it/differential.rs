@@ -75,6 +75,15 @@ mod slow {
     }
 
     #[test]
+    fn stored_sql_keeps_the_names_and_types_of_the_release_and_its_values() {
+        let kept = std::env::var("ALLUVIUM_RELEASED_BINARIES").expect("run `cargo xtask nextest`");
+        let released = format!("--released={kept}/alluvium-9db9ac46-debug");
+        for dialect in ["--dialect=alluvium", "--dialect=postgresql"] {
+            super::run("stored.py", &[&released, dialect, "--parts=13"]);
+        }
+    }
+
+    #[test]
     fn functions_give_the_results_of_postgresql_for_generated_arguments() {
         super::run("functions.py", &[]);
     }
