@@ -19,11 +19,12 @@ pub(crate) struct Call<'a> {
     values: Vec<Value<'a>>,
     bytes_max: usize,
     cache: RefCell<Vec<Cached>>,
+    pub(crate) is_cancelled: &'a dyn Fn() -> bool,
 }
 
 impl<'a> Call<'a> {
-    pub(crate) fn new(bytes_max: usize) -> Self {
-        Self { values: Vec::new(), bytes_max, cache: RefCell::default() }
+    pub(crate) fn new(bytes_max: usize, is_cancelled: &'a dyn Fn() -> bool) -> Self {
+        Self { values: Vec::new(), bytes_max, cache: RefCell::default(), is_cancelled }
     }
 
     /// Moves to a row. A constant is read only once.

@@ -136,7 +136,7 @@ impl Function {
         let is_complete = |row: usize| !strict.iter().any(|nth| columns[*nth].is_null(row));
         match self.overload.kernel {
             Kernel::Scalar(kernel) => {
-                let mut call = Call::new(bytes_max);
+                let mut call = Call::new(bytes_max, is_cancelled);
                 let mut values = (0..rows).map(|row| match is_complete(row) {
                     _ if (row + 1) % UNCHECKED_ROWS == 0 && is_cancelled() => Err(Error::Cancelled),
                     true => call.load(&columns, row).and_then(|()| kernel(&call)),

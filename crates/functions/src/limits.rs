@@ -18,6 +18,8 @@ pub(crate) const LENGTHS_PRODUCT_MAX: usize = 1 << 34;
 pub(crate) const COMPILED_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// How deep its groups may nest.
 pub(crate) const PATTERN_DEPTH_MAX: usize = 50;
+/// Its different bracket expressions, each of which can take 6 KiB.
+pub(crate) const CLASSES_MAX: usize = 2_000;
 /// The positions in a text that its matcher keeps.
 pub(crate) const POSITIONS_MAX: usize = 1 << 24;
 /// The operators, accessors and parentheses of a JSON path, which bound every recursion over it.
@@ -28,3 +30,5 @@ pub(crate) const STEPS_MAX: usize = 1 << 23;
 pub(crate) const STEPS_PER_BYTE_MAX: usize = 512;
 /// The rows between two checks for cancellation.
 pub(crate) const UNCHECKED_ROWS: usize = 4;
+/// The steps between two checks for cancellation, within one value.
+pub(crate) const UNCHECKED_STEPS: usize = 1 << 10;

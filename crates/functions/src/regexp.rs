@@ -7,9 +7,10 @@
 use std::ops::Range;
 
 use regex::Regex;
+use regex_automata::{Anchored, Input, MatchKind, meta};
 
 use self::posix::Matcher;
-use self::syntax::{Node, Options};
+use self::syntax::{Node, Options, Preference};
 use crate::budget::Budget;
 use crate::error::{Error, Result, invalid_parameter, with_state};
 use crate::limits::LENGTHS_PRODUCT_MAX;
@@ -46,8 +47,9 @@ pub(crate) struct Pattern {
 enum Engine {
     /// The crate's match is the right one.
     Direct(Regex),
-    /// The crate's match begins at the right position.
-    Refined(Regex, Node),
+    /// The crate's match begins at the right position. If the pattern takes its longest match, it
+    /// has an automaton that finds the end of that.
+    Refined(Regex, Node, Option<meta::Regex>),
     /// It has look-around, or is too large for the crate.
     Positions(Node),
     References(Node),
@@ -95,7 +97,13 @@ impl Pattern {
         let regex = tree.root.fits_crate().then(|| Regex::new(&tree.to_string()));
         let engine = match regex.transpose().map_err(invalid)? {
             Some(regex) if tree.root.is_flat() => Engine::Direct(regex),
-            Some(regex) => Engine::Refined(regex, tree.root),
+            Some(regex) => {
+                let mut builder = meta::Builder::new();
+                builder.configure(meta::Config::new().match_kind(MatchKind::All));
+                let is_longest = tree.root.preference() != Some(Preference::Shortest);
+                let longest = is_longest.then(|| builder.build(regex.as_str()).map_err(invalid));
+                Engine::Refined(regex, tree.root, longest.transpose()?)
+            }
             None if tree.root.has_reference() => Engine::References(tree.root),
             None => Engine::Positions(tree.root),
         };
@@ -106,13 +114,13 @@ impl Pattern {
         self.groups
     }
 
-    pub(crate) fn is_match(&self, text: &str, budget: &Budget) -> Result<bool> {
+    pub(crate) fn is_match(&self, text: &str, budget: &Budget<'_>) -> Result<bool> {
         if LENGTHS_PRODUCT_MAX < text.len().saturating_mul(self.len_bytes) {
             let why = format!("the product of their lengths exceeds {LENGTHS_PRODUCT_MAX}");
             return Err(with_state("54000", format!("a text and its pattern are too long: {why}")));
         }
         match &self.engine {
-            Engine::Direct(regex) | Engine::Refined(regex, _) => Ok(regex.is_match(text)),
+            Engine::Direct(regex) | Engine::Refined(regex, ..) => Ok(regex.is_match(text)),
             _ => Ok(self.find(&Matcher::new(text, budget), 0, false)?.is_some()),
         }
     }
@@ -124,7 +132,7 @@ impl Pattern {
         text: &'a str,
         skipped: usize,
         with_groups: bool,
-        budget: &'a Budget,
+        budget: &'a Budget<'a>,
     ) -> impl Iterator<Item = Result<Spans>> {
         let mut start = text.char_indices().map(|it| it.0).chain([text.len()]).nth(skipped);
         let (matcher, with_groups) = (Matcher::new(text, budget), with_groups && 0 < self.groups);
@@ -148,9 +156,16 @@ impl Pattern {
                 Ok(found.map(|all| all.iter().map(|it| Some(it?.range())).collect()))
             }
             Engine::Direct(regex) => Ok(regex.find_at(text, from).map(|it| vec![Some(it.range())])),
-            Engine::Refined(regex, root) => {
-                let found = regex.find_at(text, from);
-                found.map(|it| matcher.preferred(root, it.start(), groups)).transpose()
+            Engine::Refined(regex, root, longest) => {
+                let Some(start) = regex.find_at(text, from).map(|it| it.start()) else {
+                    return Ok(None);
+                };
+                matcher.budget.spend(1)?;
+                let rest = Input::new(text).range(start..).anchored(Anchored::Yes);
+                match longest.as_ref().and_then(|it| it.search_half(&rest)) {
+                    Some(end) => matcher.spans(root, start..end.offset(), groups).map(Some),
+                    None => matcher.preferred(root, start, groups).map(Some),
+                }
             }
             Engine::Positions(root) => {
                 let start = matcher.starts(root, from)?.next();

@@ -24,7 +24,7 @@ pub(crate) fn evaluate(
     path: &Path,
     [root, variables]: [&Item; 2],
     needs_all: bool,
-    budget: &Budget,
+    budget: &Budget<'_>,
 ) -> Result<Outcome> {
     let is_lax = !path.is_strict;
     let scope = Scope {
@@ -84,7 +84,7 @@ fn known<T>(flow: Flow<T>) -> Flow<Option<T>> {
 struct Scope<'a> {
     root: &'a Item,
     variables: &'a Item,
-    budget: &'a Budget,
+    budget: &'a Budget<'a>,
     current: &'a Item,
     /// The last subscript of the innermost array.
     last: i64,

@@ -61,8 +61,8 @@ fn compiled(call: &Call<'_>, flags: &str) -> Result<Rc<Pattern>> {
     call.cached([call[1].text(), flags], || Pattern::new(call[1].text(), flags))
 }
 
-fn budget(call: &Call<'_>) -> Budget {
-    Budget::new("the regular expression", call[0].text().len())
+fn budget<'a>(call: &Call<'a>) -> Budget<'a> {
+    Budget::new("the regular expression", call[0].text().len(), call)
 }
 
 /// Returns by how much an argument exceeds its least valid value.

@@ -1,11 +1,15 @@
 //! The parser of PostgreSQL's advanced regular expressions.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
 use regex::escape;
 
 use super::invalid;
-use super::syntax::{Anchor, Node, Options, Preference, Repeat, Set, Tree};
+use super::syntax::{Anchor, Members, Node, Options, Preference, Repeat, Set, Tree};
 use crate::error::Result;
-use crate::limits::{PATTERN_BYTES_MAX, PATTERN_DEPTH_MAX};
+use crate::limits::{CLASSES_MAX, PATTERN_BYTES_MAX, PATTERN_DEPTH_MAX};
 
 /// The largest number in `{m,n}`.
 const REPETITIONS_MAX: usize = 255;
@@ -40,7 +44,14 @@ pub(super) fn parse(pattern: &str, options: Options) -> Result<Tree> {
     if PATTERN_BYTES_MAX < pattern.len() {
         return Err(invalid(format!("it is longer than {PATTERN_BYTES_MAX} bytes")));
     }
-    let mut parser = Parser { rest: pattern, options, closed: Vec::new(), depth: 0, looks: 0 };
+    let mut parser = Parser {
+        rest: pattern,
+        options,
+        closed: Vec::new(),
+        depth: 0,
+        looks: 0,
+        members: RefCell::default(),
+    };
     parser.prefixes()?;
     let root = match parser.options.is_literal {
         true => Node::Sequence(parser.rest.chars().map(|it| parser.literal(it)).collect()),
@@ -48,6 +59,11 @@ pub(super) fn parse(pattern: &str, options: Options) -> Result<Tree> {
     };
     if !parser.options.is_literal && !parser.rest.is_empty() {
         return Err(invalid("parentheses () not balanced"));
+    }
+    if CLASSES_MAX < parser.members.borrow().keys().filter(|it| it.0.starts_with('[')).count() {
+        return Err(invalid(format!(
+            "it has more than {CLASSES_MAX} different bracket expressions"
+        )));
     }
     Ok(Tree { root, groups: parser.closed.len(), ignores_case: parser.options.ignores_case })
 }
@@ -67,6 +83,8 @@ struct Parser<'a> {
     depth: usize,
     /// The enclosing look-around constraints, within which no group captures.
     looks: usize,
+    /// By the text of a set, and whether that ignores case.
+    members: RefCell<BTreeMap<(String, Option<bool>), Members>>,
 }
 
 impl<'a> Parser<'a> {
@@ -122,7 +140,9 @@ impl<'a> Parser<'a> {
     }
 
     fn set(&self, source: String) -> Node {
-        Node::Set(Set::new(source, self.options))
+        let key = (source.clone(), self.options.ignores_case);
+        let members = Rc::clone(self.members.borrow_mut().entry(key).or_default());
+        Node::Set(Set::new(source, self.options, members))
     }
 
     fn literal(&self, symbol: char) -> Node {

@@ -32,7 +32,7 @@ pub(super) enum Toward {
 /// Matches the parts of one pattern in one text.
 pub(super) struct Matcher<'a> {
     pub(super) text: &'a str,
-    pub(super) budget: &'a Budget,
+    pub(super) budget: &'a Budget<'a>,
     /// For the whole pattern and for each look-around, by its address, where it matches.
     found: RefCell<BTreeMap<*const Node, Rc<Positions>>>,
 }
@@ -76,7 +76,7 @@ fn runs(mut rest: &[Node]) -> Vec<&[Node]> {
 }
 
 impl<'a> Matcher<'a> {
-    pub(super) fn new(text: &'a str, budget: &'a Budget) -> Self {
+    pub(super) fn new(text: &'a str, budget: &'a Budget<'a>) -> Self {
         Self { text, budget, found: RefCell::default() }
     }
 
@@ -106,14 +106,20 @@ impl<'a> Matcher<'a> {
         is_small.then_some(reached).ok_or_else(too_complex)
     }
 
-    /// Returns the shortest match from a position. It reads little more than that.
-    fn shortest(&self, root: &Node, start: usize) -> Result<usize> {
+    /// Returns the first end of a part within some bytes that `fits`. It reads little more than that.
+    fn shortest(
+        &self,
+        node: &Node,
+        within: Range<usize>,
+        fits: &dyn Fn(&usize) -> bool,
+    ) -> Result<usize> {
         let mut length = 16;
         loop {
-            let limit = self.text.ceil_char_boundary(start + length);
-            let ends = self.reach(root, vec![start], Toward::End(limit))?;
-            if !ends.is_empty() || limit == self.text.len() {
-                return ends.first().copied().ok_or_else(too_complex);
+            let limit = self.text.ceil_char_boundary(within.start + length).min(within.end);
+            let end =
+                self.reach(node, vec![within.start], Toward::End(limit))?.into_iter().find(fits);
+            if end.is_some() || limit == within.end {
+                return end.ok_or_else(too_complex);
             }
             length *= 2;
         }
@@ -122,13 +128,17 @@ impl<'a> Matcher<'a> {
     /// Returns the preferred match at a position that has one, and the spans of some groups.
     pub(super) fn preferred(&self, root: &Node, start: usize, groups: usize) -> Result<Spans> {
         let end = match root.preference() {
-            Some(Preference::Shortest) => self.shortest(root, start)?,
+            Some(Preference::Shortest) => self.shortest(root, start..self.text.len(), &|_| true)?,
             _ => {
                 let ends = self.reach(root, vec![start], Toward::End(self.text.len()))?;
                 chosen(ends.into_iter(), None)?
             }
         };
-        let whole = start..end;
+        self.spans(root, start..end, groups)
+    }
+
+    /// Returns a match, and the spans of some groups within it.
+    pub(super) fn spans(&self, root: &Node, whole: Range<usize>, groups: usize) -> Result<Spans> {
         let mut spans = vec![None; 1 + groups];
         if 0 < groups {
             self.capture(root, whole.clone(), &mut spans)?;
@@ -339,9 +349,14 @@ impl<'a> Matcher<'a> {
             if count == 1 || max.is_some() {
                 allowed = self.repeated(body, 0, fewer(count), vec![span.end], backward)?;
             }
-            let ends = self.reach(body, vec![start], forward)?.into_iter();
-            let ends = ends.filter(|it| start < *it).filter(among(&allowed));
-            match chosen(ends, body.preference())? {
+            let fits = |end: &usize| start < *end && among(&allowed)(end);
+            let end = match body.preference() {
+                Some(Preference::Shortest) => self.shortest(body, start..span.end, &fits)?,
+                _ => {
+                    chosen(self.reach(body, vec![start], forward)?.into_iter().filter(fits), None)?
+                }
+            };
+            match end {
                 end if end == span.end => return Ok(Some(start)),
                 end => (start, count) = (end, count + 1),
             }

@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::fmt::{self, Write as _};
+use std::rc::Rc;
 
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, HirKind};
 
@@ -67,12 +68,15 @@ pub(super) enum Node {
     Alternatives(Vec<Node>),
 }
 
+pub(super) type Members = Rc<OnceCell<ClassUnicode>>;
+
 /// One character of a set.
 pub(super) struct Set {
     /// In Rust's syntax.
     source: String,
     ignores_case: bool,
-    members: OnceCell<ClassUnicode>,
+    /// Equal sets of one pattern share them.
+    members: Members,
 }
 
 #[derive(Clone, Copy)]
@@ -109,8 +113,8 @@ impl Repeat {
 }
 
 impl Set {
-    pub(super) fn new(source: String, options: Options) -> Self {
-        Self { source, ignores_case: options.ignores_case == Some(true), members: OnceCell::new() }
+    pub(super) fn new(source: String, options: Options, members: Members) -> Self {
+        Self { source, ignores_case: options.ignores_case == Some(true), members }
     }
 
     pub(super) fn contains(&self, symbol: char) -> bool {

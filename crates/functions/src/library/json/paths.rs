@@ -68,7 +68,7 @@ fn outcome(call: &Call<'_>, needs_all: bool) -> Result<Outcome> {
     if !matches!(*variables, Item::Object(_)) {
         return Err(invalid_parameter("\"vars\" argument is not an object"));
     }
-    let budget = Budget::new("the JSON path", call[0].text().len() + written.len());
+    let budget = Budget::new("the JSON path", call[0].text().len() + written.len(), call);
     evaluate(&path, [&Item::parse(call, call[0].text())?, &variables], needs_all, &budget)
 }
 
