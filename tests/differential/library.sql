@@ -58,3 +58,6 @@ SELECT unistr('\D83D')
 SELECT unistr('\12')
 SELECT '\x00ff61'::bytea LIKE '__a', 'abc'::bytea NOT LIKE 'a%'::bytea, nullif(1.1::real, 1.1)
 SELECT FROM generate_series(1, 3) EXCEPT ALL SELECT FROM generate_series(1, 2)
+-- Long texts, with a lazy repetition and with many matches that a longer alternative could extend.
+SELECT regexp_match(repeat('ab,', 4000), '^(.*?,)*$'), length(regexp_replace(repeat('a', 2000), '(a+)+b|a', 'x', 'g'))
+SELECT array_append(a, 5)::text, array_prepend(0.5, a)::text, array_position(a, 1), array_replace(a, 1, 2.25)::text FROM (SELECT '{1,2}'::numeric[] AS a) s

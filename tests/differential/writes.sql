@@ -57,6 +57,9 @@ CREATE TABLE nested (id INT, doc JSONB, ids INT[])
 INSERT INTO nested VALUES (1, NULL, '{1}'), (2, '{"a": [{"b": 1}], "c": 2}', NULL)
 UPDATE nested SET doc['a'][id]['b'] = to_jsonb(id), ids[1] = 2.5 RETURNING *
 UPDATE nested SET doc['a'][-1]['d']['0'] = NULL RETURNING doc
+UPDATE nested SET doc['new'][-1] = '5' RETURNING doc
+-- A select list is not computed for the rows that a filter removes.
+SELECT id, doc -> (1 / (id - 2) + ids[1]) FROM nested WHERE id < 2
 UPDATE nested SET doc['c']['d'] = '1'
 UPDATE nested SET doc['a']['b'] = '1'
 UPDATE nested SET doc['a'][NULL] = '1'

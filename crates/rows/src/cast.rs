@@ -30,7 +30,7 @@ pub use date_order::{DateOrder, holds_dates};
 pub use interval_text::parse as parse_interval;
 pub use local::{cast_in, with_zone};
 pub use message::error_message;
-pub use numbers::{Loss, loss, plain_decimal, unpadded, without_padding};
+pub use numbers::{Loss, grouped_numbers, loss, plain_decimal, unpadded, without_padding};
 pub use times::{is_between_time_and_span, nanos_per, without_offset};
 pub use zone::{Zone, ZoneState};
 
@@ -70,7 +70,7 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
         }
         (from, Float32 | Float64) if from.is_decimal() => numbers::decimal_to_float(values, to),
         (Utf8, Float32 | Float64) => numbers::text_to_float(&trimmed(values.as_string()), to),
-        (Utf8, _) if to.is_integer() => numbers::text_to_integer(values.as_string(), to),
+        (Utf8, _) if to.is_integer() => strict(&trimmed(values.as_string()), to),
         (Utf8, _) if to.is_decimal() => numbers::text_to_decimal(values.as_string(), to),
         (Utf8, Date32) => times::text_to_date(values.as_string()),
         (Utf8, Timestamp(unit, zone)) => times::text_to_timestamp(values.as_string(), *unit, zone),
@@ -111,7 +111,8 @@ pub fn assign(values: &dyn Array, to: &DataType) -> Result<ArrayRef, String> {
     if *from == DataType::Utf8 && *to == DataType::Binary {
         return text_to_bytes(values.as_string());
     }
-    cast(values, to).map_err(|error| error_message(&error))
+    cast(values, to)
+        .or_else(|error| grouped_numbers(values, to).ok_or_else(|| error_message(&error)))
 }
 
 /// Their cast would take 1990-01-02, written without quotes, for day 1987.

@@ -120,12 +120,15 @@ impl QueryScope {
     }
 
     /// Returns the OID by which a result names a table as the source of a column, if it does.
+    /// The catalog may number the columns of the past in another way.
     pub fn source_oid(&self, table: &DatasetAt) -> Result<Option<i32>, Error> {
         let is_committed = table.key().incarnation != Incarnation::UNMADE;
         let oid = || {
             self.table_oids.of(table, self.sources.view.as_ref(), self.at, &|it| self.can_read(it))
         };
-        (is_committed && self.describes_sources()).then(oid).transpose()
+        (is_committed && table.at == self.names_at && self.describes_sources())
+            .then(oid)
+            .transpose()
     }
 
     /// Returns the mode of SQL that the statement stores. During an upgrade, it has the rules that

@@ -108,7 +108,7 @@ impl Distribution {
 
 impl From<Rules> for SqlMode {
     /// Returns the mode of stored SQL, which has none of the session's settings.
-    fn from(Rules { dialect, revision }: Rules) -> Self {
+    fn from(Rules { dialect, revision, .. }: Rules) -> Self {
         Self { dialect, revision, ..Self::default() }
     }
 }
@@ -121,7 +121,7 @@ impl SqlMode {
     }
 
     pub fn rules(&self) -> Rules {
-        Rules { dialect: self.dialect, revision: self.revision }
+        Rules::new(self.dialect, self.revision)
     }
 
     pub fn of(state: &SessionState) -> Self {

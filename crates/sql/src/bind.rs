@@ -212,6 +212,10 @@ impl<'a> Binder<'a> {
 
     /// Applies the last passes to a plan without correlation. Some of its columns are assigned.
     fn completed(&mut self, mut rel: Rel, assigned: BTreeMap<ColumnId, SqlType>) -> Result<Rel> {
+        writes::widen_casts(
+            &mut rel,
+            assigned.iter().filter(|it| it.1.is_unsized()).map(|it| *it.0).collect(),
+        );
         crate::volatile::evaluate_once(&mut rel, &mut self.columns);
         self.coercion().plan(&mut rel, assigned)?;
         Ok(rel)

@@ -82,7 +82,6 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
         }
         Name::Array(ArrayElemTypeDef::SquareBracket(element, None)) => {
             let numeric = declared_type(element).ok().flatten().filter(|it| it == UNSIZED_NUMERIC);
-            let numeric = numeric.filter(|_| !matches!(**element, Name::Array(_)));
             return Ok(numeric.or(format_named(element).map(|it| format!("{}[]", it.name()))));
         }
         _ => return Ok(None),
@@ -102,8 +101,10 @@ pub(crate) const UNROUNDED_SIZE: (u8, i8) = (76, 48);
 
 /// Returns the target of a cast to `numeric` or `numeric[]` with [`UNROUNDED_SIZE`].
 pub(crate) fn unrounded_numeric(own: &DataType) -> DataType {
-    let wide = DataType::Decimal256(UNROUNDED_SIZE.0, UNROUNDED_SIZE.1);
-    if own.is_list() { DataType::new_list(wide, true) } else { wide }
+    match own {
+        DataType::List(element) => DataType::new_list(unrounded_numeric(element.data_type()), true),
+        _ => DataType::Decimal256(UNROUNDED_SIZE.0, UNROUNDED_SIZE.1),
+    }
 }
 
 pub(crate) fn as_element(field: &Field) -> FieldRef {

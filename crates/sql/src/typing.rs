@@ -153,7 +153,7 @@ impl Types<'_> {
     /// Types stored SQL, which has its own dialect, and none of the session's styles.
     fn in_dialect(&self, args: Vec<Expr>) -> Result<Value> {
         let rules = args.get(1).and_then(Expr::as_text).and_then(Rules::named);
-        let (Some(Rules { dialect, revision }), Ok([stored, _])) =
+        let (Some(Rules { dialect, revision, .. }), Ok([stored, _])) =
             (rules, <[Expr; 2]>::try_from(args))
         else {
             return invalid(format!("{IN_DIALECT} takes a value and the name of a dialect"));

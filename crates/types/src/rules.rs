@@ -20,6 +20,7 @@ pub enum Revision {
 
 /// A dialect in one of its revisions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub struct Rules {
     /// The dialect.
     pub dialect: Dialect,
@@ -38,6 +39,12 @@ impl Rules {
         Self { dialect: Dialect::Postgresql, revision: Revision::First },
         Self { dialect: Dialect::Postgresql, revision: Revision::Second },
     ];
+
+    /// Returns a dialect in a revision.
+    #[must_use]
+    pub fn new(dialect: Dialect, revision: Revision) -> Self {
+        Self { dialect, revision }
+    }
 
     /// Returns the newest rules of a dialect that an entry format can record.
     #[must_use]

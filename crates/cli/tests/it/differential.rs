@@ -79,7 +79,7 @@ mod slow {
         let kept = std::env::var("ALLUVIUM_RELEASED_BINARIES").expect("run `cargo xtask nextest`");
         let released = format!("--released={kept}/alluvium-9db9ac46-debug");
         for dialect in ["--dialect=alluvium", "--dialect=postgresql"] {
-            super::run("stored.py", &[&released, dialect, "--parts=13"]);
+            super::run("stored.py", &[&released, dialect, "--parts=29"]);
         }
     }
 

@@ -33,22 +33,25 @@ struct UnsizedColumn {
     data_type: DataType,
 }
 
+/// Returns the places and the Arrow type of a decimal, or of arrays of decimals.
+fn decimals(own: &alluvium_types::DataType) -> Option<(i8, DataType)> {
+    if let alluvium_types::DataType::List(element) = own {
+        return decimals(&element.data_type)
+            .map(|(places, it)| (places, DataType::new_list(it, true)));
+    }
+    let alluvium_types::DataType::Decimal128(precision, places) = *own else { return None };
+    Some((places, DataType::Decimal128(precision, places)))
+}
+
 impl Tables {
     pub(crate) fn rounding_check(
         &self,
         view: &dyn View,
         target: &Target,
     ) -> Result<RoundingCheck, Error> {
-        let mut columns = Vec::from_iter(target.schema.fields.iter().filter_map(|it| {
-            let (element, is_array) = if let alluvium_types::DataType::List(element) = &it.data_type
-            {
-                (&element.data_type, true)
-            } else {
-                (&it.data_type, false)
-            };
-            let alluvium_types::DataType::Decimal128(_, places) = *element else { return None };
-            let own = DataType::Decimal128(38, places);
-            let data_type = if is_array { DataType::new_list(own, true) } else { own };
+        let fields = target.schema.fields.iter();
+        let mut columns = Vec::from_iter(fields.filter_map(|it| {
+            let (places, data_type) = decimals(&it.data_type)?;
             Some(UnsizedColumn { name: it.name.clone(), places, data_type })
         }));
         if !columns.is_empty() {

@@ -54,6 +54,10 @@ fn assign_member<'a>(call: &Call<'a>) -> Result<Value<'a>> {
                 return Err(with_state("42804", "a subscript of jsonb must be an integer or text"));
             }
         };
+        // A new array takes any negative subscript for its first element.
+        let is_first =
+            document.is_none() && !levels.is_empty() && is_number && key.starts_with('-');
+        let key = if is_first { "0".to_owned() } else { key };
         let level = parsed(document.unwrap_or(if is_number { "[]" } else { "{}" }));
         let level = level.and_then(Json::of).map_err(invalid_text)?;
         document = match &level {

@@ -144,6 +144,12 @@ fn parsed(
     rewrite_constant(&mut expr, holds_dates(column.data_type()), DateOrder::default());
     add_offset(&mut expr, column.data_type(), "UTC");
     postpone_rounding(&mut expr, declared);
+    let is_computed_text = *column.data_type() == DataType::Utf8 && !matches!(expr, Expr::Value(_));
+    if is_computed_text && own == Dialect::Postgresql.into() {
+        // An array and a `numeric` get PostgreSQL's text, however the default is used.
+        let (kind, data_type) = (CastKind::Cast, SqlType::Text);
+        expr = Expr::Cast { kind, expr: expr.into(), data_type, array: false, format: None };
+    }
     Ok(in_dialect(expr, own, current))
 }
 

@@ -86,12 +86,19 @@ pub fn loss(values: &dyn Array, to: &DataType) -> Loss {
     let DataType::List(element) = to else {
         return if to.is_decimal() { loss_at(values, scale_of(to)) } else { Loss::Nothing };
     };
-    let texts = DataType::new_list(DataType::Utf8, true);
-    let is_literal = values.data_type().is_string() && element.data_type().is_decimal();
-    let parsed = is_literal.then(|| super::cast(values, &texts).ok()).flatten();
+    let texts = with_texts(to).filter(|_| values.data_type().is_string());
+    let parsed = texts.and_then(|it| super::cast(values, &it).ok());
     let lists = parsed.as_deref().unwrap_or(values).as_list_opt::<i32>();
     let each = lists.iter().flat_map(|it| it.iter()).flatten();
     each.map(|it| loss(&it, element.data_type())).max().unwrap_or(Loss::Nothing)
+}
+
+/// Returns a type with text in the place of its decimals, if it has any.
+fn with_texts(own: &DataType) -> Option<DataType> {
+    match own {
+        DataType::List(element) => Some(DataType::new_list(with_texts(element.data_type())?, true)),
+        _ => own.is_decimal().then_some(DataType::Utf8),
+    }
 }
 
 fn loss_at(values: &dyn Array, places: i8) -> Loss {
@@ -158,11 +165,13 @@ fn ungrouped(text: &str) -> Option<String> {
     }
 }
 
-pub(super) fn text_to_integer(texts: &StringArray, to: &DataType) -> Result<ArrayRef, ArrowError> {
-    strict(&super::trimmed(texts), to).or_else(|_| {
-        let plain = |text: &str| ungrouped(text).unwrap_or_else(|| text.to_owned());
-        strict(&texts.iter().map(|text| text.map(plain)).collect::<StringArray>(), to)
-    })
+/// Reads integers or decimals from text that may have forms such as `1_000` and `0x1F`. Only a cast that
+/// would fail otherwise tries this, so that `try_cast` keeps its NULLs.
+#[must_use]
+pub fn grouped_numbers(values: &dyn Array, to: &DataType) -> Option<ArrayRef> {
+    let texts = values.as_string_opt::<i32>().filter(|_| to.is_integer() || to.is_decimal())?;
+    let plain = |text: &str| ungrouped(text).unwrap_or_else(|| text.to_owned());
+    super::cast(&texts.iter().map(|text| text.map(plain)).collect::<StringArray>(), to).ok()
 }
 
 /// Rounds half away from zero.
@@ -171,8 +180,7 @@ pub(super) fn text_to_decimal(texts: &StringArray, to: &DataType) -> Result<Arra
     let plain = |text: &str| {
         let invalid =
             || ArrowError::CastError(format!("'{text}' is not a valid {}", type_name(to)));
-        let plain = plain_decimal(text).or_else(|| plain_decimal(&ungrouped(text)?));
-        let mut plain = plain.ok_or_else(invalid)?;
+        let mut plain = plain_decimal(text).ok_or_else(invalid)?;
         // One more digit decides the rounding, and Arrow cannot read hundreds.
         if let Some(point) = plain.find('.') {
             plain.truncate(point + places + 2);

@@ -113,7 +113,10 @@ impl Convert {
     fn convert(&self, values: &dyn Array) -> Result<ArrayRef, ArrowError> {
         match &self.zone {
             Some(zone) => alluvium_rows::cast::cast_in(values, &self.to, zone),
-            None => cast(values, &self.to),
+            None if self.is_try => cast(values, &self.to),
+            None => cast(values, &self.to).or_else(|error| {
+                alluvium_rows::cast::grouped_numbers(values, &self.to).ok_or(error)
+            }),
         }
     }
 

@@ -265,6 +265,12 @@ impl Binder<'_> {
             }
             ("mod", [left, right]) => left.take().binary(BinaryOperator::Modulo, right.take()),
             ("age", [since]) => Expr::call("age", [Expr::call("current_date", []), since.take()]),
+            // The first revision has no settings of applications, whose names have a dot.
+            ("current_setting", [name, ..]) if self.is_postgresql() && !self.is_revised() => {
+                let dot = Expr::call("strpos", [name.clone(), Expr::text(".")]);
+                *name = Expr::case([dot.equals(Expr::integer(0)), name.take()]);
+                Kind::Call(Box::new(call)).of(args)
+            }
             ("array_dims", [_]) if self.is_postgresql() => Expr::call("array_bounds", args),
             // There is no year zero.
             ("make_date", [year, _, _]) if self.is_postgresql() => {

@@ -88,7 +88,12 @@ impl Binder<'_> {
 
     /// Binds `extract`, which is a `numeric` in PostgreSQL.
     pub(super) fn extract(&self, field: &str, source: Expr) -> Expr {
-        let is_date = self.type_of(&source) == SqlType::Plain(DataType::Date32);
+        // The first revision takes a date with an interval for a date.
+        let is_shifted = matches!(source.kind, Kind::Binary(_)) && !self.is_revised();
+        let first = source.args.first().filter(|_| {
+            is_shifted && self.type_of(&source).is(|it| matches!(it, DataType::Timestamp(..)))
+        });
+        let is_date = self.type_of(first.unwrap_or(&source)) == SqlType::Plain(DataType::Date32);
         let part = Expr::call("date_part", [Expr::text(field), source]);
         let places = match field.trim_matches('\'').to_lowercase().trim_end_matches('s') {
             _ if !self.is_postgresql() => return part,

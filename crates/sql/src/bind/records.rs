@@ -11,7 +11,6 @@ use super::{Binder, parts_of};
 use crate::error::{Result, invalid, unsupported};
 use crate::expr::{Expr, Kind, Literal};
 use crate::rel::{Op, Rel};
-use crate::sql_type::SqlType;
 use crate::types::{UNSIZED_NUMERIC, format_named};
 
 /// A function that returns records.
@@ -114,7 +113,7 @@ impl Binder<'_> {
                 };
                 let kind = match (format, own) {
                     (Some(to), _) => Kind::Format { to, is_array },
-                    (_, SqlType::Numeric(to)) => cast(UNSIZED_NUMERIC, to.clone()),
+                    _ if own.is_unsized() => cast(UNSIZED_NUMERIC, own.data_type()),
                     _ => cast("", own.data_type()),
                 };
                 Item::named(field.name(), kind.of([text]))

@@ -119,7 +119,7 @@ impl Binder<'_> {
                 for (row, written) in rows.iter_mut().zip(written) {
                     if let Kind::Literal(Literal::Double(_)) = row[nth].kind {
                         row[nth] = self.in_dialect(
-                            Rules { dialect: Dialect::Postgresql, revision: self.options.revision },
+                            Rules::new(Dialect::Postgresql, self.options.revision),
                             |it| it.expr(&written[nth]),
                         )?;
                     }

@@ -32,12 +32,11 @@ pub fn postpone_rounding(value: &mut Expr, declared: Option<&String>) {
                 UNROUNDED_SIZE.0.into(),
                 UNROUNDED_SIZE.1.into(),
             );
-            match data_type {
-                Name::Array(ArrayElemTypeDef::SquareBracket(element, _)) => {
-                    **element = Name::Numeric(size)
-                }
-                scalar => *scalar = Name::Numeric(size),
+            let mut innermost = data_type;
+            while let Name::Array(ArrayElemTypeDef::SquareBracket(element, _)) = innermost {
+                innermost = element;
             }
+            *innermost = Name::Numeric(size);
         }
         _ => {}
     }

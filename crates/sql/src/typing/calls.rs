@@ -180,6 +180,7 @@ impl Types<'_> {
         if let Some(result) = self.special(&call, &mut args)? {
             return Ok(result);
         }
+        self.unify_with_array(&call.name, &mut args);
         self.read_strings(&call, &mut args);
         self.mark_pattern(&call, &mut args)?;
         self.text_arguments(&call.name, &mut args)?;
@@ -247,22 +248,33 @@ impl Types<'_> {
             ("array_sort", all) if self.sorts_as_postgresql(all) => {
                 return self.call_of("array_sorted", std::mem::take(args)).map(Some);
             }
-            ("array_append" | "array_position" | "array_positions", [array, value])
-            | ("array_prepend", [value, array])
-                if self.is_revised()
-                    && matches!(value.class(), Class::Decimal | Class::Float)
-                    && array.own.element().is(DataType::is_integer) =>
-            {
-                match value.data_type() {
-                    real @ DataType::Float32 => array.cast_to(&DataType::new_list(real, true)),
-                    _ => self.unify_element(array, value),
-                }
-                return Ok(None);
-            }
             (name, _) if let Some(cast) = of_cast(name) => cast,
             _ => return Ok(None),
         };
         Ok(Some(Value::of(Kind::Call(Box::new(call.clone())), args.drain(..), own)))
+    }
+
+    /// Gives an array of numbers, and those that a function adds to it or looks for, one type.
+    fn unify_with_array(&self, function: &str, args: &mut [Value]) {
+        let (array, values) = match (function, args) {
+            _ if !self.is_revised() => return,
+            ("array_append" | "array_position" | "array_positions", [array, value, ..])
+            | ("array_prepend", [value, array]) => (array, std::slice::from_mut(value)),
+            ("array_replace" | "array_replace_all", [array, values @ ..]) => (array, values),
+            _ => return,
+        };
+        // The second round gives the first value the digits that a later one has added.
+        for nth in (0..values.len()).chain(0..values.len()) {
+            let (element, value) = (array.own.element(), &mut values[nth]);
+            let is_fraction = matches!(value.class(), Class::Decimal | Class::Float);
+            if element.is(DataType::is_integer) && value.data_type() == DataType::Float32 {
+                array.cast_to(&DataType::new_list(DataType::Float32, true));
+            } else if element.is(DataType::is_decimal)
+                || (is_fraction && element.is(DataType::is_integer))
+            {
+                self.unify_element(array, value);
+            }
+        }
     }
 
     /// Reads the strings among the arguments of a call that takes no text there.

@@ -53,6 +53,14 @@ impl Types<'_> {
                     _ => value,
                 });
             }
+            let is_decimal = |it: &SqlType| it.is(DataType::is_decimal);
+            if is_unsized
+                && self.is_revised()
+                && 0 < value.own.depth()
+                && is_decimal(value.own.innermost())
+            {
+                return Ok(Value { own: value.own.unsized_if(true), ..value });
+            }
             if is_unsized && value.decimal().is_some() {
                 value.make_exact();
                 return Ok(value);

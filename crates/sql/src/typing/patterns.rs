@@ -20,6 +20,25 @@ fn prefix(pattern: &mut Value, text: &str) {
     };
 }
 
+/// Has `.` match a newline in Rust's syntax, unless flags among the further arguments turn that off.
+/// The first revision has nothing else of PostgreSQL's syntax.
+fn match_newlines(pattern: &mut Value, rest: &mut [Value]) {
+    if !is_text(pattern) || pattern.string().is_some_and(|it| !it.contains('.')) {
+        return;
+    }
+    let Some(flags) = rest.iter_mut().rfind(|it| is_text(it)) else {
+        return prefix(pattern, "(?s)");
+    };
+    *flags = match flags.string() {
+        Some(own) => Value::text(own.replace('m', "n")),
+        None => {
+            let args = [flags.expr.take(), Expr::text("m"), Expr::text("n")];
+            Value { expr: Expr::call_of_catalog("translate", args), own: SqlType::TEXT }
+        }
+    };
+    prefix(flags, "s");
+}
+
 fn is_text(value: &Value) -> bool {
     value.data_type().is_string()
 }
@@ -31,6 +50,9 @@ impl Types<'_> {
         let translated = sides[1].string().and_then(linear_pattern);
         let is_typed =
             is_text(&sides[1]) && (is_text(&sides[0]) || sides[0].own == SqlType::Unknown);
+        if self.is_postgresql() && !self.is_revised() {
+            match_newlines(&mut sides[1], &mut []);
+        }
         if !self.is_revised() || translated.is_some() || !is_typed {
             if let Some(pattern) = translated.filter(|_| self.is_revised()) {
                 sides[1] = Value::text(pattern);
@@ -47,7 +69,17 @@ impl Types<'_> {
     /// Marks the pattern among the arguments of a function, which is the second.
     pub(super) fn mark_pattern(&self, call: &Call, args: &mut Vec<Value>) -> Result<()> {
         let takes_pattern = call.name.starts_with("regexp_") || call.name == "substr";
-        if !self.is_revised() || !takes_pattern || !args.get(1).is_some_and(is_text) {
+        if !self.is_postgresql() || !takes_pattern || !args.get(1).is_some_and(is_text) {
+            return Ok(());
+        }
+        if !self.is_revised() {
+            match (call.name.as_str(), &mut args[1..]) {
+                ("substr", [_, _, ..]) => {}
+                ("regexp_replace", [pattern, _, rest @ ..]) | (_, [pattern, rest @ ..]) => {
+                    match_newlines(pattern, rest)
+                }
+                (_, []) => {}
+            }
             return Ok(());
         }
         let is_positional = call.arguments.iter().all(Option::is_none);

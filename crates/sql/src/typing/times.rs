@@ -250,7 +250,7 @@ impl Types<'_> {
         if sides[1].own.is(is_span) && !sides[0].own.is(is_span) {
             return self.shifted(op, sides);
         }
-        if self.is_postgresql() && sides.iter().all(|it| it.own.is(is_span)) {
+        if self.is_revised() && sides.iter().all(|it| it.own.is(is_span)) {
             sides.iter_mut().for_each(|it| it.cast_to(&INTERVAL));
         }
         unify(&mut sides);

@@ -224,6 +224,7 @@ impl Tables {
         mut pending: Arc<Pending>,
     ) -> Result<(), Error> {
         Arc::make_mut(&mut pending).zone = None;
+        Arc::make_mut(&mut Arc::make_mut(&mut pending).names).settings = None;
         Arc::make_mut(&mut pending).style = alluvium_query::TextStyle::default();
         let query = violations(name, checks, pending.mode(self.cx.view())?.dialect)?;
         let request = QueryRequest {

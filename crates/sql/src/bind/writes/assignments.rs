@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use alluvium_rows::formatted::format_of;
-use arrow::datatypes::{DataType, Field, FieldRef};
+use arrow::datatypes::{DataType, FieldRef};
 use sqlparser::ast::{self, AssignmentTarget, Expr as Syntax, UnaryOperator, Value};
 
 use super::target::{ColumnList, Target};
@@ -15,7 +15,7 @@ use crate::expr::{Expr, Kind, Literal};
 use crate::markers;
 use crate::rel::Rel;
 use crate::sql_type::SqlType;
-use crate::types::{UNSIZED_NUMERIC, unrounded_numeric};
+use crate::types::unrounded_numeric;
 
 /// The catalog's function for a value on its way into a column. `assign_to_column(value)` keeps a
 /// number exact; `assign_to_column(value, 'column', 'type')` also converts it.
@@ -80,7 +80,8 @@ fn shape(value: &Syntax) -> Shape<'_> {
             | Value::DollarQuotedString(_) => Shape::Text,
             Value::Boolean(_) => Shape::Boolean,
             Value::Number(text, _) => {
-                let is_short = text.bytes().filter(u8::is_ascii_digit).count() <= DOUBLE_DIGITS;
+                let is_short = text.bytes().filter(u8::is_ascii_digit).count() <= DOUBLE_DIGITS
+                    && !text.contains(['e', 'E']);
                 match text.parse::<i64>() {
                     Ok(_) => Shape::Integer { is_short },
                     Err(_) => Shape::Fraction { is_short },
@@ -154,16 +155,6 @@ fn assigned_element(written: &Syntax) -> Option<(Vec<&Syntax>, Syntax)> {
     Some((index, Syntax::BinaryOp { left: first.into(), op: op.clone(), right: right.clone() }))
 }
 
-/// Has a cast to `numeric` keep the places that a column without a size will have to round.
-fn postpone_rounding(value: &mut Expr, column: &FieldRef) {
-    if let Kind::Cast { to, .. } = &mut value.kind
-        && to.name() == UNSIZED_NUMERIC
-        && SqlType::of_field(column).is_unsized()
-    {
-        *to = Field::new("", unrounded_numeric(to.data_type()), true).into();
-    }
-}
-
 fn check_count(columns: usize, values: usize) -> Result<()> {
     match columns == values {
         true => Ok(()),
@@ -175,12 +166,12 @@ impl Binder<'_> {
     /// Adds to a value what the engine cannot do when it converts that for a column.
     pub(in crate::bind) fn keep_exact(&self, value: &mut Expr, column: &FieldRef) {
         use Literal::{Decimal, Double, Unsigned};
-        postpone_rounding(value, column);
         let is_printed = |own: SqlType| own.is_unsized() || 0 < own.depth();
         if self.is_postgresql()
             && *column.data_type() == DataType::Utf8
             && format_of(column).is_none()
             && !matches!(value.kind, Kind::Literal(_))
+            && value.function() != crate::IN_DIALECT
             && is_printed(self.type_of(value))
         {
             *value = value.take().cast(DataType::Utf8);
@@ -372,7 +363,6 @@ impl Binder<'_> {
             };
             let to = to.filter(|_| !have_one_type(&written, column.data_type()));
             for cell in bound.iter_mut().filter_map(|row| row.get_mut(nth)) {
-                postpone_rounding(cell, column);
                 if rows.len() == 1 || column.data_type().is_string() {
                     self.keep_exact(cell, column);
                 }
