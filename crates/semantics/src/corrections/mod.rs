@@ -33,6 +33,7 @@ mod casts;
 pub mod checked_sum;
 pub mod date_order;
 mod documents;
+mod filters;
 mod floats;
 mod frames;
 mod function;

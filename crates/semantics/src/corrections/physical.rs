@@ -21,9 +21,7 @@ use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::limit::LocalLimitExec;
-use datafusion::physical_plan::projection::{
-    ProjectionExec, remove_unnecessary_projections, try_embed_projection,
-};
+use datafusion::physical_plan::projection::{ProjectionExec, remove_unnecessary_projections};
 use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
@@ -145,7 +143,7 @@ fn replace_each(plan: Plan, replace: fn(&Plan) -> PlanResult<Option<Plan>>) -> P
 /// The pushdown takes the output of every join for the left columns followed by the right ones.
 fn push_down_projections(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
     let plan = replace_each(replace_each(plan, separate_filter)?, project_join)?;
-    let plan = replace_each(plan, shield_filter)?;
+    let plan = replace_each(plan, super::filters::shield)?;
     let is_right_sided = |node: &Plan| {
         let join = node.downcast_ref::<NestedLoopJoinExec>();
         Ok(join.is_some_and(|join| gives_right_side(*join.join_type())))
@@ -155,24 +153,7 @@ fn push_down_projections(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan>
         true => plan.transform_down(remove_unnecessary_projections)?.data,
         false => ProjectionPushdown::new().optimize(plan, config)?,
     };
-    replace_each(plan, unshield_filter)
-}
-
-/// The pushdown would compute a select list below a filter, where it fails for rows that the filter
-/// removes. It passes no limit, so a filter gets one that never applies.
-fn shield_filter(plan: &Plan) -> PlanResult<Option<Plan>> {
-    let shielded = || Arc::new(LocalLimitExec::new(Arc::clone(plan), usize::MAX)) as Plan;
-    Ok(plan.is::<FilterExec>().then(shielded))
-}
-
-/// Removes that limit, and has a filter return only the columns that a projection above it reads.
-fn unshield_filter(plan: &Plan) -> PlanResult<Option<Plan>> {
-    if let Some(limit) = plan.downcast_ref::<LocalLimitExec>() {
-        return Ok((limit.fetch() == usize::MAX).then(|| Arc::clone(limit.input())));
-    }
-    let Some(projection) = plan.downcast_ref::<ProjectionExec>() else { return Ok(None) };
-    let filter = projection.input().downcast_ref::<FilterExec>();
-    filter.map_or(Ok(None), |it| try_embed_projection(projection, it))
+    replace_each(plan, super::filters::unshield)
 }
 
 /// Moves a filter's own projection above it: the pushdown takes its output for its input.
