@@ -64,7 +64,7 @@ WITH u AS (UPDATE t SET w = coalesce(w, ?) RETURNING coalesce(v, ?) x) SELECT js
 UPDATE t SET w = u.v FROM t u WHERE u.id = 2 RETURNING t.*
 """.strip().splitlines()  # noqa: E501
 # What Alluvium refuses for a type.
-REFUSED = {"time": ("SELECT sum(", "SELECT -v"), "text[]": "SELECT mode(", "int[]": "SELECT mode("}
+REFUSED = {"time": "SELECT -v", "text[]": "SELECT mode(", "int[]": "SELECT mode("}
 
 
 def script(name):

@@ -48,8 +48,12 @@ def listed(options):
     setup = [it for it in lines if it.startswith(("CREATE", "INSERT")) and "$1" not in it]
     with Alluvium(options.released) as server:
         for statement in setup:
-            server.execute(statement)
-        before = {it: observed(server, it) for it in lines if it not in setup}
+            if any(f"VIEW {name} " in statement for name in options.without):
+                assert not isinstance(outcome(server, statement), Result), statement
+            else:
+                server.execute(statement)
+        reads = (it for it in lines if it not in setup and it.split()[-1] not in options.without)
+        before = {it: observed(server, it) for it in reads}
         server.binary = options.binary.resolve()
         server.restart()
         for statement, expected in before.items():
@@ -79,6 +83,9 @@ def main():
     parser.add_argument("--released", type=Path, required=True, help="the binary of a release")
     parser.add_argument("--seed", type=int, default=1, help="seed of the first case (1)")
     parser.add_argument("--cases", type=int, default=10, help="cases of 50 statements (10)")
+    parser.add_argument(
+        "--without", nargs="+", default=[], help="the views that this release cannot store"
+    )
     options = parser.parse_args()
     for number in STOP_SIGNALS:
         signal.signal(number, exit_on_signal)

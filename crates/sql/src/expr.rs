@@ -72,7 +72,7 @@ pub enum Kind {
     Internal(Internal),
     /// Its operand, which has this name in a result.
     Named(String),
-    /// A literal in the type of its context, and then as written, for the name of a result.
+    /// A value, and then the form that the name of a result has, as of a literal without its cast.
     Coerced,
 }
 

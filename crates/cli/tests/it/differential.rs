@@ -69,9 +69,9 @@ mod slow {
     #[test]
     fn statements_keep_the_names_and_types_of_the_releases() {
         let kept = std::env::var("ALLUVIUM_RELEASED_BINARIES").expect("run `cargo xtask nextest`");
-        for commit in ["356b83f5", "9db9ac46"] {
-            super::run("released.py", &["--released", &format!("{kept}/alluvium-{commit}-debug")]);
-        }
+        let released = |commit| format!("--released={kept}/alluvium-{commit}-debug");
+        super::run("released.py", &[&released("356b83f5")]);
+        super::run("released.py", &[&released("9db9ac46"), "--without", "second_key", "uppercase"]);
     }
 
     #[test]

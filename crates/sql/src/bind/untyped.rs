@@ -49,6 +49,13 @@ impl Binder<'_> {
             | Kind::IsDistinct { .. }
             | Kind::Between { .. }
             | Kind::InList { .. } => self.unify(args.iter_mut().collect(), Role::Compared),
+            Kind::Subquery(_, rel) => {
+                for (operand, id) in args.iter_mut().zip(rel.columns()) {
+                    if self.columns[id].sql_type.format().is_none() {
+                        self.unify(vec![operand, &mut id.into()], Role::Compared);
+                    }
+                }
+            }
             Kind::Binary(op) => {
                 if *op == BinaryOperator::StringConcat {
                     self.unify_json(&mut Vec::from_iter(&mut *args));

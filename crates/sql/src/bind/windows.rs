@@ -218,7 +218,12 @@ impl Binder<'_> {
         let mut has_row = expr.clone();
         has_row.args[0] = Expr::TRUE;
         let is_outside = self.result_of(has_row, level).unary(Unary::IsNull);
-        let is_outside = is_outside.and(expr.args[1].clone().unary(Unary::IsNotNull));
+        let has_offset = is_outside.clone().and(expr.args[1].clone().unary(Unary::IsNotNull));
+        // The released name of the result has no test of a constant offset.
+        let is_outside = match expr.args[1].is_constant() {
+            true => Kind::Coerced.of([has_offset, is_outside]),
+            false => has_offset,
+        };
         Ok(Expr::case([is_outside, default, self.result_of(expr, level)]))
     }
 }

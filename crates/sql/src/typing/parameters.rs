@@ -183,6 +183,12 @@ impl Inference<'_> {
                 self.compared(args(), self.is_postgresql() || !has_parameter(&expr.args[0]));
             }
             Kind::Between { .. } => self.compared(args(), self.is_postgresql()),
+            Kind::Like { .. }
+                if self.is_postgresql()
+                    && args().iter().any(|it| self.types.of(it).is(DataType::is_binary)) =>
+            {
+                self.compared(args(), false)
+            }
             Kind::Like { .. } => self.expect_all(&expr.args, &SqlType::TEXT),
             Kind::Case { has_operand } => {
                 let (results, tests): (Vec<_>, Vec<_>) =
