@@ -40,6 +40,8 @@ DEFINITIONS = [
         first text DEFAULT regexp_replace('ab', 'a|ab', '-'))""",
     """CREATE TABLE owned (who text DEFAULT current_setting('app.user')
         CHECK (who = current_setting('app.user')))""",
+    "CREATE VIEW mine AS SELECT id FROM rules WHERE word = current_setting('app.word', true)",
+    "CREATE VIEW counted AS SELECT count(*) FROM rules WHERE word = current_setting('app.word')",
     r"CREATE VIEW filtered AS SELECT id, word FROM rules WHERE word ~ 'ab\b'",
     r"""CREATE VIEW computed AS SELECT ceil(price)::text AS up, E'\n' ~ '.' AS dot,
         regexp_replace(E'a\nb', 'a.b', word, 'g') AS flagged FROM rules""",
@@ -49,6 +51,8 @@ USES = [
     "UPDATE rules SET price = 2.5 RETURNING whole",
     "INSERT INTO owned VALUES (DEFAULT), ('other') RETURNING who",
     "SELECT id FROM filtered",
+    "SELECT id FROM mine",
+    "SELECT * FROM counted",
     "SELECT * FROM computed",
     "DELETE FROM rules RETURNING id",
 ]
@@ -148,6 +152,9 @@ def main():
             store(server, group, views)
         server.binary = options.binary.resolve()
         server.restart()
+        # No release has such settings, so they must not change what its SQL computes.
+        server.execute("SET app.word = 'ab'")
+        server.execute("SET app.\"user\" = 'ab'")
         for changes in ([], RENAMES):
             for statement in changes:
                 server.execute(statement)

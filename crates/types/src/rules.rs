@@ -7,7 +7,10 @@ use crate::{ConstraintKind, Definition, Dialect, Property, PutView};
 /// Enclose the time zone of a view, between the prefix of the rules and the query.
 const ZONE_MARKS: (&str, &str) = ("/* time zone ", " */ ");
 
-/// A revision of the PostgreSQL dialect. The default dialect has only one.
+/// The only function in which the revisions of the default dialect differ.
+const REVISED_FUNCTION: &str = "current_setting";
+
+/// A revision of a dialect.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Revision {
@@ -35,7 +38,9 @@ impl From<Dialect> for Rules {
 }
 
 impl Rules {
-    const POSTGRESQL: [Self; 2] = [
+    const ALL: [Self; 4] = [
+        Self { dialect: Dialect::Alluvium, revision: Revision::First },
+        Self { dialect: Dialect::Alluvium, revision: Revision::Second },
         Self { dialect: Dialect::Postgresql, revision: Revision::First },
         Self { dialect: Dialect::Postgresql, revision: Revision::Second },
     ];
@@ -49,7 +54,7 @@ impl Rules {
     /// Returns the newest rules of a dialect that an entry format can record.
     #[must_use]
     pub fn newest(dialect: Dialect, format: u16) -> Self {
-        match dialect == Dialect::Postgresql && format < DEPENDENCY_FORMAT {
+        match format < DEPENDENCY_FORMAT {
             true => Self { dialect, revision: Revision::First },
             false => dialect.into(),
         }
@@ -60,23 +65,34 @@ impl Rules {
     pub fn name(self) -> &'static str {
         match (self.dialect, self.revision) {
             (Dialect::Postgresql, Revision::Second) => "postgresql 2",
-            (dialect, _) => dialect.name(),
+            (Dialect::Alluvium, Revision::Second) => "alluvium 2",
+            (dialect, Revision::First) => dialect.name(),
         }
     }
 
     /// Returns the rules of a [name](Self::name).
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        Self::POSTGRESQL.into_iter().chain([Self::default()]).find(|it| it.name() == name)
+        Self::ALL.into_iter().find(|it| it.name() == name)
+    }
+
+    /// Returns the rules of SQL that is stored without a prefix. Where the revisions agree, it
+    /// counts as the newest, and so needs no newer entry format.
+    fn implied_by(sql: &str) -> Self {
+        match sql.to_ascii_lowercase().contains(REVISED_FUNCTION) {
+            true => Self { dialect: Dialect::Alluvium, revision: Revision::First },
+            false => Self::default(),
+        }
     }
 
     /// Returns the text to store for a row filter, a default or a constraint. The SQL itself never
     /// begins with a comment.
     #[must_use]
     pub fn stored(self, sql: &str) -> String {
-        match self.dialect {
-            Dialect::Alluvium => sql.to_owned(),
-            Dialect::Postgresql => format!("/* {} */ {sql}", self.name()),
+        let is_first = self.revision == Revision::First;
+        match self.dialect == Dialect::Alluvium && (is_first || self == Self::implied_by(sql)) {
+            true => sql.to_owned(),
+            false => format!("/* {} */ {sql}", self.name()),
         }
     }
 
@@ -84,10 +100,9 @@ impl Rules {
     #[must_use]
     pub fn of_stored(text: &str) -> (Self, &str) {
         let marked = text.strip_prefix("/* ").and_then(|rest| rest.split_once(" */ "));
-        let found = marked.and_then(|(name, sql)| {
-            Some((Self::POSTGRESQL.into_iter().find(|it| it.name() == name)?, sql))
-        });
-        found.unwrap_or((Self::default(), text))
+        let found = marked.and_then(|(name, sql)| Some((Self::named(name)?, sql)));
+        let found = found.filter(|(rules, _)| rules.name() != Dialect::Alluvium.name());
+        found.unwrap_or_else(|| (Self::implied_by(text), text))
     }
 
     /// Returns the text to store for a view's query.
@@ -110,8 +125,8 @@ impl Rules {
 
 /// Returns whether stored SQL has a mark that entry format 14 lacks.
 pub(crate) fn needs_dependency_format(text: &str) -> bool {
-    let (rules, zone, _) = Rules::of_stored_query(text);
-    zone.is_some() || rules != Rules::newest(rules.dialect, IDENTITY_FORMAT)
+    let (rules, zone, sql) = Rules::of_stored_query(text);
+    zone.is_some() || text != Rules::newest(rules.dialect, IDENTITY_FORMAT).stored(sql)
 }
 
 impl PutView {
@@ -155,5 +170,18 @@ mod tests {
             assert_eq!(Rules::of_stored_query(text), (rules, zone, "a = 1"));
             assert_eq!(needs_dependency_format(text), format == DEPENDENCY_FORMAT);
         }
+    }
+
+    #[test]
+    fn the_default_dialect_records_its_revision_only_where_that_matters() {
+        let (first, sql) =
+            (Rules::newest(Dialect::Alluvium, IDENTITY_FORMAT), "a = CURRENT_SETTING('app.a')");
+        let marked = format!("/* alluvium 2 */ {sql}");
+        for (rules, text, is_new) in [(first, sql, false), (Rules::default(), &marked, true)] {
+            assert_eq!(rules.stored(sql), text);
+            assert_eq!(Rules::of_stored(text), (rules, sql));
+            assert_eq!(needs_dependency_format(text), is_new);
+        }
+        assert_eq!(first.stored("a = 1"), "a = 1");
     }
 }

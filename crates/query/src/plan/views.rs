@@ -107,7 +107,7 @@ impl Planner {
         let plan =
             inline(plan).and_then(|plan| LogicalPlanBuilder::from(plan).project(named)?.build());
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, budget.0))?;
-        if mode.revision == Revision::First {
+        if mode.is_postgresql() && mode.revision == Revision::First {
             result
                 .iter_mut()
                 .zip(&record.view.columns)

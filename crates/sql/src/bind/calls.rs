@@ -1,6 +1,6 @@
 //! Calls of functions, aggregates and window functions.
 
-use alluvium_types::Rules;
+use alluvium_types::{Revision, Rules};
 use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, TimeUnit};
 use sqlparser::ast::{self, BinaryOperator, FunctionArg, FunctionArgExpr, FunctionArgumentClause};
@@ -266,7 +266,7 @@ impl Binder<'_> {
             ("mod", [left, right]) => left.take().binary(BinaryOperator::Modulo, right.take()),
             ("age", [since]) => Expr::call("age", [Expr::call("current_date", []), since.take()]),
             // The first revision has no settings of applications, whose names have a dot.
-            ("current_setting", [name, ..]) if self.is_postgresql() && !self.is_revised() => {
+            ("current_setting", [name, ..]) if self.options.revision == Revision::First => {
                 let dot = Expr::call("strpos", [name.clone(), Expr::text(".")]);
                 *name = Expr::case([dot.equals(Expr::integer(0)), name.take()]);
                 Kind::Call(Box::new(call)).of(args)

@@ -233,8 +233,8 @@ impl Coercion<'_> {
         for (nth, id) in columns.iter().enumerate() {
             let cells = rows.iter_mut().map(|row| {
                 // In the first revision, a `numeric` in `VALUES` has the size of a column.
-                if let (Kind::Cast { to, .. }, Revision::First) =
-                    (&mut row[nth].kind, self.options.revision)
+                if let (Kind::Cast { to, .. }, Revision::First, true) =
+                    (&mut row[nth].kind, self.options.revision, self.types().is_postgresql())
                 {
                     Arc::make_mut(to).set_name("");
                 }
