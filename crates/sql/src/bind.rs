@@ -128,7 +128,11 @@ pub fn bind_query(
     options: Options,
 ) -> Result<Bound> {
     let mut binder = Binder::new(catalog, options);
-    let rel = binder.query(query).and_then(|output| binder.result(output, &[]))?;
+    let unmarked = crate::syntax::assignment::without_unsized_columns(query);
+    let output = binder.query(unmarked.as_ref().unwrap_or(query))?;
+    let stored = output.items.iter().filter(|_| unmarked.is_some());
+    let stored = Vec::from_iter(stored.map(|it| binder.type_of(&it.expr).unsized_if(true)));
+    let rel = binder.result(output, &stored)?;
     let Binder { columns, referenced, stars, .. } = binder;
     Ok(Bound { rel, columns, referenced, stars })
 }
@@ -212,10 +216,8 @@ impl<'a> Binder<'a> {
 
     /// Applies the last passes to a plan without correlation. Some of its columns are assigned.
     fn completed(&mut self, mut rel: Rel, assigned: BTreeMap<ColumnId, SqlType>) -> Result<Rel> {
-        writes::widen_casts(
-            &mut rel,
-            assigned.iter().filter(|it| it.1.is_unsized()).map(|it| *it.0).collect(),
-        );
+        let unsized_columns = assigned.iter().filter(|it| it.1.is_unsized()).map(|it| *it.0);
+        writes::unrounded::mark_columns(&mut rel, unsized_columns);
         crate::volatile::evaluate_once(&mut rel, &mut self.columns);
         self.coercion().plan(&mut rel, assigned)?;
         Ok(rel)

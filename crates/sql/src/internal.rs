@@ -25,6 +25,11 @@ pub enum Internal {
     Stored,
     /// A value in the type of a column. An error names the column.
     Assigned(FieldRef),
+    /// A cast or a quotient that must not become zero, because a column without a size gets it, or
+    /// else a multiple of it. Typing replaces it.
+    Unrounded { is_whole_value: bool },
+    /// Its argument. It fails for a number that this type would round to zero.
+    Nonzero(DataType),
 
     /// The double nearest to an integer or a decimal of this type.
     AsDouble(DataType),
@@ -33,7 +38,7 @@ pub enum Internal {
     /// A decimal, rounded to some places in its own type.
     Rounded(Rounding),
     /// The quotient of two decimals in this type, rounded half away from zero.
-    Quotient(DataType),
+    Quotient { to: DataType, refuses_underflow: bool },
     /// A power of a decimal, in a type that holds all its digits.
     Power(u8, DataType),
     /// Arithmetic of two floats of one type. It fails in place of an infinity or a NaN.

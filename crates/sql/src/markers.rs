@@ -22,6 +22,9 @@ pub const NOTHING: &str = "_alluvium_nothing";
 pub const OVERRIDING: &str = "_alluvium_overriding";
 /// `SET a[i][j] = x` is `SET a = _alluvium_element(i, j) OR x`.
 pub const ELEMENT: &str = "_alluvium_element";
+/// `_alluvium_unsized(x)` is `x` on its way into a `numeric` column without a size. As the `FORMAT` of
+/// a query, it says so of each column.
+pub const UNSIZED: &str = "_alluvium_unsized";
 /// Begins the names of a query's last columns, if those are the keys of the rows that it locks.
 pub const LOCKED_KEY: &str = "_alluvium_lock_";
 

@@ -97,7 +97,7 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
 
 /// The precision and the scale that stand for those of `numeric` in a cast whose result is stored in
 /// a column without a size. The write then finds the places that it has to round.
-pub(crate) const UNROUNDED_SIZE: (u8, i8) = (76, 48);
+const UNROUNDED_SIZE: (u8, i8) = (76, 48);
 
 /// Returns the target of a cast to `numeric` or `numeric[]` with [`UNROUNDED_SIZE`].
 pub(crate) fn unrounded_numeric(own: &DataType) -> DataType {

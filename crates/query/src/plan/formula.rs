@@ -112,10 +112,7 @@ pub(crate) fn compile(
     declared_types: &BTreeMap<String, String>,
 ) -> Result<Formula, Error> {
     let (rules, mut parsed) = check::condition(stored, columns, exact)?;
-    assignment::postpone_rounding(
-        &mut parsed,
-        columns.first().and_then(|it| declared_types.get(it)),
-    );
+    assignment::mark_unsized(&mut parsed, columns.first().and_then(|it| declared_types.get(it)));
     let mode = SqlMode::from(rules);
     state.config_mut().set_extension(Arc::new(mode.clone()));
     let marked = with_declared_types(&alluvium_rows::to_arrow(&inputs), declared_types);

@@ -19,10 +19,11 @@ use alluvium_rows::formatted::{format_of, marked};
 use alluvium_scan::scope::QueryScope;
 use alluvium_scan::snapshot::uncommitted::BoundColumns;
 use alluvium_semantics::error::{Error, invalid, unsupported};
-use alluvium_sql::format_named;
 use alluvium_sql::markers::NOTHING;
 use alluvium_sql::parser::ddl::Like;
+use alluvium_sql::syntax::assignment::mark_unsized_columns;
 use alluvium_sql::syntax::normalized;
+use alluvium_sql::{UNSIZED_NUMERIC, format_named};
 use alluvium_types::Dialect;
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
@@ -100,18 +101,20 @@ impl Planner {
                 ));
             }
             name_calls(&mut query);
-            let rows = scope.statement(*query);
-            let planned = self.plan(&rows, scope, memory_bytes).await?;
+            let planned = self.plan(&scope.statement(*query.clone()), scope, memory_bytes).await?;
             let columns = super::create_as::columns(&planned, &create.columns, &scope.mode)?;
             let (schema, mut properties) = (storable(&columns), Vec::new());
             for (name, declared) in declared_types(&columns) {
                 if can_declare(&declared, scope)? {
+                    if declared == UNSIZED_NUMERIC {
+                        mark_unsized_columns(&mut query);
+                    }
                     properties.push(Property::DeclaredType(name, Some(declared)));
                 }
             }
             let table = NewTable { name, schema, key_columns: Vec::new(), if_absent };
             return Ok(TableDefinition {
-                rows: Some(rows),
+                rows: Some(scope.statement(*query)),
                 properties,
                 ends_at_commit,
                 ..table.into()

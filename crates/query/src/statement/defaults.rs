@@ -14,9 +14,10 @@ use alluvium_scan::scope::QueryScope;
 use alluvium_scan::sql::Statement;
 use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_semantics::mode::{SqlMode, TextStyle};
+use alluvium_sql::markers::UNSIZED;
 use alluvium_sql::parser::Literal;
 use alluvium_sql::parser::{Fragment, Sql, compose, parse_predicate};
-use alluvium_sql::syntax::assignment::{mark_single, postpone_rounding};
+use alluvium_sql::syntax::assignment::{mark_single, mark_unsized};
 use alluvium_sql::syntax::calls::{self, arguments, call};
 use alluvium_sql::syntax::has_subquery;
 use alluvium_sql::syntax::printed;
@@ -70,7 +71,8 @@ impl Defaults {
             }
             let mut value =
                 parsed(text, field, declared_types.get(field.name()), catalog::dialect(view)?)?;
-            found.has_call |= value.any_expr(|it| matches!(it, Expr::Function(_)));
+            found.has_call |= value
+                .any_expr(|it| matches!(it, Expr::Function(it) if it.name.to_string() != UNSIZED));
             mark_single(&mut value, field);
             found.columns.push(field.name().clone());
             found.dates.push(holds_dates(field.data_type()));
@@ -143,7 +145,7 @@ fn parsed(
     let mut expr = parse_predicate(text)?.expr;
     rewrite_constant(&mut expr, holds_dates(column.data_type()), DateOrder::default());
     add_offset(&mut expr, column.data_type(), "UTC");
-    postpone_rounding(&mut expr, declared);
+    mark_unsized(&mut expr, declared);
     let is_computed_text = *column.data_type() == DataType::Utf8 && !matches!(expr, Expr::Value(_));
     if is_computed_text && own == Dialect::Postgresql.into() {
         // An array and a `numeric` get PostgreSQL's text, however the default is used.

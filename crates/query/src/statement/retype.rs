@@ -13,7 +13,7 @@ use alluvium_scan::snapshot::DatasetAt;
 use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_semantics::mode::{SqlMode, zone_named_by};
 use alluvium_sql::parser::{Fragment, compose};
-use alluvium_sql::syntax::assignment::{mark_single, postpone_rounding};
+use alluvium_sql::syntax::assignment::{mark_single, mark_unsized};
 use alluvium_sql::syntax::walk::Walk;
 use alluvium_sql::syntax::{exact, has_subquery, normalized};
 use alluvium_state_machine::catalog;
@@ -207,7 +207,7 @@ impl Planner {
                 if has_subquery(&value) {
                     return Err(invalid("USING cannot have a subquery"));
                 }
-                postpone_rounding(&mut value, declared.as_ref());
+                mark_unsized(&mut value, declared.as_ref());
                 mark_single(&mut value, &new);
                 values.push((column.clone(), value));
             }

@@ -11,12 +11,13 @@ use datafusion::arrow::datatypes::{
     Float64Type, Int32Type, i256,
 };
 use datafusion::arrow::error::ArrowError;
-use datafusion::error::Result as PlanResult;
+use datafusion::error::{DataFusionError, Result as PlanResult};
 
-use alluvium_rows::cast::cast;
+use alluvium_rows::cast::{Loss, cast, loss};
 use alluvium_sql::Rounding;
 
 use super::function::Function;
+use crate::error::Error;
 
 /// The double nearest to an integer or a decimal.
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -66,6 +67,7 @@ impl Function for RoundNumeric {
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(super) struct Quotient {
     pub(super) to: DataType,
+    pub(super) refuses_underflow: bool,
 }
 
 impl Function for Quotient {
@@ -109,8 +111,42 @@ impl Function for Quotient {
                 })?,
                 _ => try_binary(&widened(&args[0])?, &widened(&args[1])?, wide)?,
             };
+        if self.refuses_underflow && quotients.iter().any(|it| it == Some(0)) {
+            let dividends = widened(&args[0])?;
+            let mut pairs = quotients.iter().zip(&dividends);
+            if pairs.any(|(own, dividend)| own == Some(0) && dividend != Some(i256::ZERO)) {
+                return Err(underflow(&format!("the quotient has {scale} decimal places")));
+            }
+        }
         Ok(Arc::new(quotients.with_data_type(self.to.clone())))
     }
+}
+
+/// Returns its argument, unless a cast would round one of the numbers to zero.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(super) struct Nonzero {
+    pub(super) to: DataType,
+}
+
+impl Function for Nonzero {
+    const NAME: &'static str = "nonzero";
+    const IS_NAMED_BY_ARGUMENT: bool = true;
+
+    fn result_type(&self, first: &DataType) -> DataType {
+        first.clone()
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        match loss(&args[0], &self.to) {
+            Loss::Zero => Err(underflow("a numeric without a size has too few decimal places")),
+            Loss::Digits | Loss::Nothing => Ok(Arc::clone(&args[0])),
+        }
+    }
+}
+
+fn underflow(reason: &str) -> DataFusionError {
+    let advice = "cast to a numeric with a larger scale, or round the value";
+    Error::refused("22003", format!("a value would be rounded to zero: {reason}; {advice}")).into()
 }
 
 /// Rounds a decimal to some places, in its own type.

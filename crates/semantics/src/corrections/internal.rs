@@ -7,7 +7,7 @@ use datafusion::logical_expr::{Expr, lit};
 use alluvium_rows::cast::DateOrder;
 use alluvium_sql::Internal;
 
-use super::arithmetic::{AsDouble, Power, Quotient, RoundNumeric, Rounded};
+use super::arithmetic::{AsDouble, Nonzero, Power, Quotient, RoundNumeric, Rounded};
 use super::arrays::AnyOf;
 use super::documents::document_key;
 use super::function::Function as _;
@@ -48,10 +48,17 @@ pub fn internal_call(
             Assigned { column, to, mode: mode.clone() }.apply(&mut args[0])?;
             args.remove(0)
         }
+        Internal::Unrounded { .. } => args.remove(0),
+        Internal::Nonzero(to) => {
+            Nonzero { to }.apply(&mut args[0])?;
+            args.remove(0)
+        }
         Internal::AsDouble(_) => AsDouble.call(args),
         Internal::RoundNumeric => RoundNumeric.call(args),
         Internal::Rounded(rounding) => Rounded(rounding).call(args),
-        Internal::Quotient(to) => Quotient { to }.call(args),
+        Internal::Quotient { to, refuses_underflow } => {
+            Quotient { to, refuses_underflow }.call(args)
+        }
         Internal::Power(exponent, to) => Power { exponent, to }.call(args),
         Internal::FloatArithmetic(op) => floats::arithmetic(&op, args),
         Internal::FloatFunction(name) => floats::function(name, args),

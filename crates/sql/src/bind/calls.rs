@@ -1,13 +1,14 @@
 //! Calls of functions, aggregates and window functions.
 
-use alluvium_types::{Revision, Rules};
 use alluvium_types::TextFormat;
+use alluvium_types::{Revision, Rules};
 use arrow::datatypes::{DataType, TimeUnit};
 use sqlparser::ast::{self, BinaryOperator, FunctionArg, FunctionArgExpr, FunctionArgumentClause};
 
 use super::arrays::{as_array, takes_arrays};
 use super::ordering::order_of;
 use super::scope::Clause;
+use super::writes::unrounded::mark_value;
 use super::{Binder, is_set_function, parts_of};
 use crate::catalog::FunctionKind;
 use crate::error::{Result, invalid, refuse, unsupported};
@@ -118,11 +119,13 @@ impl Binder<'_> {
             return self.array_subquery(query);
         }
         let clause = self.level().clause;
-        if let (super::SINGLE_VALUE, [FunctionArg::Unnamed(FunctionArgExpr::Expr(value))]) =
-            (name.as_str(), written.args)
-        {
-            return self
-                .expr_in(Clause { name: "an assignment", allows_sets: false, ..clause }, value);
+        if let [FunctionArg::Unnamed(FunctionArgExpr::Expr(value))] = written.args {
+            let single = Clause { name: "an assignment", allows_sets: false, ..clause };
+            match name.as_str() {
+                super::SINGLE_VALUE => return self.expr_in(single, value),
+                crate::markers::UNSIZED => return self.expr(value).map(mark_value),
+                _ => {}
+            }
         }
         let kind = self.catalog.function(&name);
         match (kind, &function.over) {

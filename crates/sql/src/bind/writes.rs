@@ -6,7 +6,7 @@ mod insert;
 mod merge;
 mod returning;
 mod target;
-mod unrounded;
+pub(super) mod unrounded;
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,6 @@ use sqlparser::ast::{self, SetExpr};
 pub use self::assignments::ASSIGN;
 pub(crate) use self::assignments::keeps_digits;
 pub use self::target::column_named;
-pub(super) use self::unrounded::widen_casts;
 use super::query::Output;
 use super::{Binder, Options};
 use crate::catalog::{Catalog, Intermediate};

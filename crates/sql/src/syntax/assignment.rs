@@ -1,13 +1,15 @@
-//! Prepares SQL whose value the engine assigns to a column: a default, a generated column or a `USING`.
+//! Prepares SQL whose value the engine assigns to a column: a default, a generated column, a `USING`
+//! or the query of `CREATE TABLE AS`.
 
 use arrow::datatypes::Field;
-use sqlparser::ast::{ArrayElemTypeDef, DataType as Name, ExactNumberInfo, Expr, Value};
+use sqlparser::ast::{BinaryOperator, Expr, FormatClause, Query, Value};
 
 use super::calls::call;
 use super::walk::Walk as _;
 use crate::bind::writes::{ASSIGN, keeps_digits};
 use crate::bind::{SINGLE_VALUE, is_set_function};
-use crate::types::{UNROUNDED_SIZE, UNSIZED_NUMERIC, declared_type};
+use crate::markers::UNSIZED;
+use crate::types::UNSIZED_NUMERIC;
 
 /// Marks the value of one row, which is computed in a select list but must not add rows to that.
 pub fn mark_single(value: &mut Expr, column: &Field) {
@@ -19,27 +21,26 @@ pub fn mark_single(value: &mut Expr, column: &Field) {
     }
 }
 
-/// Has a cast to `numeric` keep the places that a column of a declared type will have to round.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others are no casts")]
-pub fn postpone_rounding(value: &mut Expr, declared: Option<&String>) {
-    match value {
-        _ if declared.is_none_or(|it| it != UNSIZED_NUMERIC) => {}
-        Expr::Nested(inner) => postpone_rounding(inner, declared),
-        Expr::Cast { data_type, .. }
-            if declared_type(data_type).ok().flatten().as_ref() == declared =>
-        {
-            let size = ExactNumberInfo::PrecisionAndScale(
-                UNROUNDED_SIZE.0.into(),
-                UNROUNDED_SIZE.1.into(),
-            );
-            let mut innermost = data_type;
-            while let Name::Array(ArrayElemTypeDef::SquareBracket(element, _)) = innermost {
-                innermost = element;
-            }
-            *innermost = Name::Numeric(size);
-        }
-        _ => {}
+/// Marks the value for a column of a declared type, if that is a `numeric` without a size.
+pub fn mark_unsized(value: &mut Expr, declared: Option<&String>) {
+    if declared.is_some_and(|it| it == UNSIZED_NUMERIC) && value.any_expr(may_round) {
+        *value = call(UNSIZED, vec![value.clone()]);
     }
+}
+
+/// Marks a query whose computed decimals are stored in columns without a size.
+pub fn mark_unsized_columns(query: &mut Query) {
+    query.format_clause = Some(FormatClause::Identifier(UNSIZED.into()));
+}
+
+/// Returns a query without the mark of [`mark_unsized_columns`], if it has that.
+pub(crate) fn without_unsized_columns(query: &Query) -> Option<Query> {
+    matches!(&query.format_clause, Some(FormatClause::Identifier(it)) if it.value == UNSIZED)
+        .then(|| Query { format_clause: None, ..query.clone() })
+}
+
+fn may_round(value: &Expr) -> bool {
+    matches!(value, Expr::Cast { .. } | Expr::BinaryOp { op: BinaryOperator::Divide, .. })
 }
 
 fn returns_set(value: &Expr) -> bool {

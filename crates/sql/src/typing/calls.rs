@@ -5,7 +5,7 @@ use arrow::datatypes::{DataType, Field};
 
 use super::alternatives::fits;
 use super::value::{Class, Value, has};
-use super::{Types, comparisons, library, numbers, printing, vectors};
+use super::{Types, comparisons, library, numbers, printing, underflow, vectors};
 use crate::ASSIGN;
 use crate::bind::exact_number;
 use crate::catalog::{Argument, Signature};
@@ -99,6 +99,7 @@ fn assigned(mut args: Vec<Value>) -> Result<Value> {
         value.make_exact();
     }
     if let Some((column, to)) = target {
+        underflow::guard_assigned(&mut value, &to);
         value.wrap(
             Internal::Assigned(Field::new(column, to.clone(), true).into()),
             SqlType::of(&to),

@@ -360,7 +360,7 @@ impl Types<'_> {
             false => (NARROW - whole).min(QUOTIENT_SCALE).max(left.scale + 4),
         };
         let to = Digits { whole, scale }.decimal(NARROW);
-        Value::internal(Internal::Quotient(to.clone()), sides, to)
+        Value::internal(Internal::Quotient { to: to.clone(), refuses_underflow: false }, sides, to)
     }
 
     /// Converts the argument of `sum` or `avg`, so that the result has the dialect's digits.
