@@ -154,7 +154,7 @@ def main():
         server.restart()
         # No release has such settings, so they must not change what its SQL computes.
         server.execute("SET app.word = 'ab'")
-        server.execute("SET app.\"user\" = 'ab'")
+        server.execute("SET app.user = 'ab'")
         for changes in ([], RENAMES):
             for statement in changes:
                 server.execute(statement)

@@ -4,8 +4,8 @@
 use std::ops::Range;
 
 use sqlparser::ast::{
-    CloseCursor, ContextModifier, Declare, DiscardObject, Expr, Ident, Reset, Set, Statement,
-    TransactionAccessMode, TransactionIsolationLevel, TransactionMode, Value,
+    CloseCursor, ContextModifier, Declare, DiscardObject, Expr, Ident, ObjectName, Reset, Set,
+    Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode, Value,
 };
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -234,7 +234,7 @@ fn of_statement(text: &str, statement: Statement, query: &str) -> Result<Control
             Reset::ALL => Ok(Control::ResetAll),
             Reset::ConfigurationParameter(name) => {
                 // The parser reads only the first word of `TIME ZONE`.
-                let name = name.to_string().to_lowercase();
+                let name = setting_name(&name);
                 let name = if name == "time" { "timezone".to_owned() } else { name };
                 Ok(Control::Set { name, value: None, is_local: false })
             }
@@ -278,6 +278,12 @@ fn joined(words: &[Ident], between: &str) -> String {
     words.iter().map(|word| word.value.as_str()).collect::<Vec<_>>().join(between)
 }
 
+/// Returns it in lowercase, also if it has quotes, as `app."user"` must.
+fn setting_name(name: &ObjectName) -> String {
+    let words = Vec::from_iter(name.0.iter().filter_map(|it| it.as_ident().cloned()));
+    joined(&words, ".").to_lowercase()
+}
+
 fn modes(given: &[TransactionMode]) -> Modes {
     let mut modes = Modes::default();
     for mode in given {
@@ -299,7 +305,7 @@ fn of_set(set: Set) -> Result<Control, Error> {
     match set {
         Set::SingleAssignment { scope, variable, values, .. } => {
             let is_local = scope == Some(ContextModifier::Local);
-            let name = variable.to_string().to_lowercase();
+            let name = setting_name(&variable);
             let is_default = matches!(values.as_slice(), [only] if is_keyword(only, "default"));
             // The server's own settings read their words in any case.
             let folded = |it: &Expr| match it {
