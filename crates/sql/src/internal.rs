@@ -25,9 +25,9 @@ pub enum Internal {
     Stored,
     /// A value in the type of a column. An error names the column.
     Assigned(FieldRef),
-    /// A cast or a quotient that must not become zero, because a column without a size gets it, or
-    /// else a multiple of it. Typing replaces it.
-    Unrounded { is_whole_value: bool },
+    /// A cast or a quotient on its way into a `numeric` column without a size. A cast may get more
+    /// places, and either may fail in place of a zero. Typing replaces it.
+    Unrounded(Use),
     /// Its argument. It fails for a number that this type would round to zero.
     Nonzero(DataType),
 
@@ -61,6 +61,15 @@ pub enum Internal {
     PrintedElements,
     /// Floats with the digits that the session asks for: as text, or as floats again.
     RoundedFloats { keeps_type: bool },
+}
+
+/// How a value contributes to one that is stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Use {
+    /// Whether further places would reach the write, and nothing else.
+    pub(crate) may_widen: bool,
+    /// Whether a zero is stored whenever it is zero.
+    pub(crate) is_certain: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

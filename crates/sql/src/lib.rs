@@ -48,7 +48,7 @@ pub use error::Error;
 pub use expr::{
     Call, Evaluator, Exclusion, Expr, Kind, Literal, Order, SortKey, SubqueryKind, Unary,
 };
-pub use internal::{Internal, Rounding};
+pub use internal::{Internal, Rounding, Use};
 pub use rel::{Aggregate, Computed, JoinKind, Op, Rel, Sharing};
 pub use sql_type::{SqlType, any_vector, is_vector};
 pub use types::{NUMERIC_SCALE, UNSIZED_NUMERIC, declared_type, field_of, format_named};

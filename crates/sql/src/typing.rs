@@ -130,9 +130,9 @@ impl Types<'_> {
         match &kind {
             Kind::Named(_) => return self.typed_below(args.swap_remove(0), is_cast),
             Kind::Coerced => return Ok(self.typed(args.swap_remove(0))?.coerced()),
-            Kind::Internal(Internal::Unrounded { is_whole_value }) => {
+            Kind::Internal(Internal::Unrounded(how)) => {
                 let value = self.typed_below(args.swap_remove(0), is_cast)?;
-                return Ok(underflow::unrounded(value, *is_whole_value));
+                return Ok(underflow::unrounded(value, *how));
             }
             Kind::Call(call) if call.name == IN_DIALECT => return self.in_dialect(args),
             Kind::Call(call) if call.name == "array_has" && shorthands::has_list(&args) => {

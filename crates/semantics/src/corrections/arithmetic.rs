@@ -145,7 +145,7 @@ impl Function for Nonzero {
 }
 
 fn underflow(reason: &str) -> DataFusionError {
-    let advice = "cast to a numeric with a larger scale, or round the value";
+    let advice = "cast its operand to a numeric with a larger scale, or round the value";
     Error::refused("22003", format!("a value would be rounded to zero: {reason}; {advice}")).into()
 }
 

@@ -48,7 +48,7 @@ pub fn internal_call(
             Assigned { column, to, mode: mode.clone() }.apply(&mut args[0])?;
             args.remove(0)
         }
-        Internal::Unrounded { .. } => args.remove(0),
+        Internal::Unrounded(_) => args.remove(0),
         Internal::Nonzero(to) => {
             Nonzero { to }.apply(&mut args[0])?;
             args.remove(0)

@@ -231,7 +231,10 @@ pub(super) fn widen_for_default(both: &mut [Value; 2]) {
     let to = match both.each_ref().map(Value::class) {
         [Class::Integer | Class::Decimal, Class::Float] => DataType::Float64,
         [Class::Float, Class::Float] if both[1].own == SqlType::DOUBLE => DataType::Float64,
-        [Class::Integer | Class::Decimal, Class::Decimal] => Digits::of_all(both).decimal(NARROW),
+        [Class::Integer | Class::Decimal, Class::Decimal] => {
+            let digits = Digits::of_all(both);
+            digits.decimal(if digits.scale < NARROW { NARROW } else { WIDE })
+        }
         _ => return,
     };
     both.iter_mut().for_each(|it| it.cast_to(&to));
