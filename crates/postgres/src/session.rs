@@ -48,8 +48,6 @@ pub(crate) struct Session {
     pub(crate) node: Node,
     /// The `database` parameter of the startup message.
     pub(crate) database: Option<String>,
-    /// The value of `search_path` that was last passed to the node.
-    pub(crate) search_path: Option<String>,
     /// The settings that the node's SQL session has.
     pub(crate) synced_settings: Option<Settings>,
     /// The values of [`REPORTED_CHANGES`] that were last reported to the client.
@@ -232,7 +230,6 @@ impl Session {
         Self {
             node: node.with_sql_session(),
             database: startup.parameters.get("database").cloned(),
-            search_path: None,
             synced_settings: None,
             reported: Default::default(),
             proved: None,

@@ -53,21 +53,19 @@ impl Session {
         crate::time_zone::name(self.settings.get("timezone").expect("it is a setting"))
     }
 
-    /// Passes the settings that statements depend on to the node.
+    /// Passes the settings that statements depend on to the node, if any has changed.
     pub(crate) fn sync_names(&mut self) {
+        if self.synced_settings.as_ref() == Some(&self.settings) {
+            return;
+        }
         self.node.set_sql_distribution(self.settings.distribution());
         self.node.set_sql_lock_timeout(self.settings.lock_timeout());
         self.node.set_sql_time_zone(self.zone().as_deref());
         self.node.set_sql_text_style(self.settings.text_style());
         let path = self.settings.get("search_path").expect("it is a setting");
-        if self.search_path.as_deref() != Some(path) {
-            self.node.set_sql_names(schemas_in(path, &self.caller.actor), self.database.clone());
-            self.search_path = Some(path.to_owned());
-        }
-        if self.synced_settings.as_ref() != Some(&self.settings) {
-            self.node.set_sql_settings(self.settings.changeable());
-            self.synced_settings = Some(self.settings.clone());
-        }
+        self.node.set_sql_names(schemas_in(path, &self.caller.actor), self.database.clone());
+        self.node.set_sql_settings(self.settings.changeable());
+        self.synced_settings = Some(self.settings.clone());
     }
 
     /// Outside a transaction block, discards the value of a `SET LOCAL` and sends a warning.
