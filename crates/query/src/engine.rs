@@ -192,6 +192,7 @@ impl QueryEngine {
         let places = [streaming.max(full), waiting];
         let [streaming, admin] =
             [(); 2].map(|()| QueryPool::new(Arc::clone(&spawner), config.memory_bytes, places));
+        let key_caches = KeyCaches::new(config.spill_dir.join("runs"), Arc::clone(&spawner));
         let monitoring = QueryPool::new(
             spawner,
             MONITORING_BYTES.min(config.memory_bytes),
@@ -211,7 +212,7 @@ impl QueryEngine {
             view: Arc::clone(&planner.sources.view),
             names_at: None,
             table_oids: Arc::default(),
-            key_caches: Arc::new(KeyCaches::new(SpillDirectory::new(config.spill_dir.clone()))),
+            key_caches: Arc::new(key_caches),
             spill: SpillDirectory::new(config.spill_dir.clone()),
             config,
             planner,

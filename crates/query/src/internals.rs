@@ -11,7 +11,8 @@ pub use alluvium_scan::cache::results::{
     RESULT_BYTES_MAX, RESULT_BYTES_MIN, RESULTS_MAX, ResultCache, ResultLookup,
 };
 pub use alluvium_scan::key_lookup::key_index::KeyIndex;
-pub use alluvium_scan::key_lookup::layout::{Group, OVERLAP_MAX, Spans};
+pub use alluvium_scan::key_lookup::layout::{OVERLAP_MAX, Page, Pages};
+pub use alluvium_scan::key_lookup::probe::KeyRange;
 pub use alluvium_scan::memory::output_size::estimates::Call;
 pub use alluvium_scan::memory::output_size::{FUNCTIONS, Growth};
 pub use alluvium_scan::oids::oid_of;

@@ -55,6 +55,38 @@ pub fn long_keys(schema: &types::Schema, rows: &RecordBatch) -> Result<Vec<(usiz
     Ok(found)
 }
 
+/// Stands for NULL in the key of an index. It is above the first byte of every value.
+pub const NULL_KEY: u8 = 0xfe;
+
+/// Passes the key of each row in an index to `f`, with the offset at which column `split` begins in
+/// it. The columns must have types that a key can have, and keys sort as their values do.
+///
+/// # Errors
+/// If Arrow fails.
+pub fn encode_index_keys(
+    columns: &[ArrayRef],
+    split: usize,
+    mut f: impl FnMut(&[u8], usize),
+) -> Result<(), Error> {
+    let values = columns.iter().map(KeyColumn::new).collect::<Result<Vec<_>, _>>()?;
+    let mut key = Vec::new();
+    for row in 0..columns.first().map_or(0, Array::len) {
+        let mut offset = 0;
+        key.clear();
+        for (nth, (column, values)) in columns.iter().zip(&values).enumerate() {
+            match column.is_null(row) {
+                true => key.push(NULL_KEY),
+                false => encode_key([values.value(row)], &mut key),
+            }
+            if nth < split {
+                offset = key.len();
+            }
+        }
+        f(&key, offset);
+    }
+    Ok(())
+}
+
 /// Encodes the keys of one schema's rows.
 #[derive(Debug, Clone)]
 pub struct KeyEncoder {

@@ -48,7 +48,7 @@ pub use adapt::adapt;
 pub use conform::conform;
 pub use error::{Error, StreamFault};
 pub use ipc::{decode_body, encode_body, join_keys, keys_part, rows_part};
-pub use keys::{KeyEncoder, long_keys};
+pub use keys::{KeyEncoder, NULL_KEY, encode_index_keys, long_keys};
 pub use schema::{INDEX_COLUMN, INDEX_FIELD_ID, from_arrow, to_arrow, with_index};
 pub use size::slice_bytes;
 pub use sort::{SortedRows, Sorter};

@@ -19,7 +19,7 @@ pub mod activity;
 // The operator that moves rows between nodes.
 pub mod exchange;
 
-// The rows of a key, without a scan.
+// The ordered index: the rows of a range of keys, without a scan.
 pub mod key_lookup;
 
 // The object stores that a query may read.

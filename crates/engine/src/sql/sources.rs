@@ -72,7 +72,7 @@ pub(crate) fn open_query(
         started.map(Arc::new).map_err(|source| unusable(&dir.spill(), source))
     };
     let engine = QueryEngine::new(query_config, sources, start(threads)?)?;
-    Ok(engine.with_light(start(threads)?).with_spare(start(1)?))
+    Ok(engine.with_run_directory(dir.runs()).with_light(start(threads)?).with_spare(start(1)?))
 }
 
 /// What the system tables show beside the metadata.

@@ -323,6 +323,10 @@ impl DataDir {
         self.root.join("cache")
     }
 
+    pub(crate) fn runs(&self) -> PathBuf {
+        self.root.join("index-runs")
+    }
+
     pub(crate) fn spill(&self) -> PathBuf {
         self.root.join("spill")
     }

@@ -5,6 +5,7 @@ mod isolation;
 mod key_update;
 mod large_writes;
 mod literal_insert;
+mod ordered_index;
 
 use alluvium_engine::{Caller, Config, Executed, Node, QueryStream, RegisterOptions, SqlOptions};
 use arrow::array::AsArray;

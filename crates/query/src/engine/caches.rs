@@ -1,7 +1,10 @@
 //! The engine's caches: their metrics, eviction and clearing.
 
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use alluvium_scan::key_lookup::KeyCaches;
 use alluvium_scan::metrics::{CacheBytes, CacheReads};
 use alluvium_semantics::error::Error;
 use alluvium_storage::CacheUsage;
@@ -9,6 +12,13 @@ use alluvium_storage::CacheUsage;
 use super::QueryEngine;
 
 impl QueryEngine {
+    /// Keeps the runs of the ordered index in a directory of their own, and not among the spill files.
+    #[must_use]
+    pub fn with_run_directory(mut self, directory: PathBuf) -> Self {
+        self.key_caches = Arc::new(KeyCaches::new(directory, Arc::clone(&self.general.spawner)));
+        self
+    }
+
     /// Returns the hits and misses of pinned files, results and the disk cache.
     #[must_use]
     pub fn cache_reads(&self) -> CacheReads {
@@ -51,7 +61,7 @@ impl QueryEngine {
         self.log_rows.evict_unused();
         self.file_statistics.evict_unused();
         self.footers.evict_unused();
-        self.key_caches.evict_unused();
+        self.key_caches.evict_unused(view)?;
         self.planner.statements.evict_unused();
         self.resolver.evict_unused();
         self.pins.release(view)?;
@@ -61,17 +71,17 @@ impl QueryEngine {
     /// Empties every cache that may hold erased rows or keys.
     ///
     /// # Errors
-    /// If the metadata cannot be read.
+    /// If the metadata cannot be read, or a run cannot be deleted.
     pub fn clear_caches(&self) -> Result<(), Error> {
         self.log_rows.clear();
         self.file_statistics.clear();
         self.footers.clear();
-        self.key_caches.clear();
         self.sketches.clear();
         self.planner.statements.clear();
         self.resolver.clear();
         self.results.clear();
         self.queries.statistics.clear();
+        self.key_caches.clear()?;
         self.pins.release(self.planner.sources.view.as_ref())
     }
 }

@@ -18,7 +18,7 @@ use session::SharedSession;
 use alluvium_relations::lower::{self, Lowered, result::restore_columns};
 use alluvium_relations::name_lookup::names_in;
 use alluvium_relations::schemas;
-use alluvium_relations::search::{self, top_k::use_indexes};
+use alluvium_relations::search::{self, first_rows::limit_scans, top_k::use_indexes};
 use alluvium_scan::activity::registry::{Requester, cancel_function};
 use alluvium_scan::cache::results::ResultLookup;
 use alluvium_scan::cache::statements::StatementCache;
@@ -193,7 +193,7 @@ impl Planner {
             .optimize_once((sql, plan), scope, |it| optimized(it, scope, &state))
             .map_err(recovered)?;
         let plan = shared_filters::push_down(plan, &state).map_err(recovered)?;
-        let plan = use_indexes(plan).map_err(recovered)?;
+        let plan = limit_scans(plan).and_then(use_indexes).map_err(recovered)?;
         // An approximate result depends on the index files and on the session's settings.
         lookup.take_if(|_| plan.transformed);
         let coordinator = Coordinator::of(&self.hub, sql, scope)

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use alluvium_materialize::KeyBounds;
-use alluvium_query::internals::{Group, KeyIndex, OVERLAP_MAX, Spans};
+use alluvium_query::internals::{KeyIndex, KeyRange, OVERLAP_MAX, Page, Pages};
 use alluvium_query::{Literal, QueryRequest, Statement};
 use alluvium_types::SchemaChange;
 
@@ -13,35 +12,42 @@ use crate::lake::{Lake, keyed_schema, lines, rows, small};
 fn every_layout_finds_the_rows_that_a_search_of_all_finds() {
     for keys in ["ka ka", "ka kb kb kc", "kc ka kb ka", "k ka kaa kb", "kb k kaa k", "a", "a b"] {
         let keys: Vec<&[u8]> = keys.split(' ').map(str::as_bytes).collect();
-        let Ok(index) = KeyIndex::of_keys(&keys) else { panic!("{keys:?}") };
-        for key in ["", "a", "b", "k", "ka", "kaa", "kb", "kc", "kd"].map(str::as_bytes) {
-            let expected: Vec<usize> = (0..keys.len()).filter(|row| keys[*row] == key).collect();
-            assert_eq!(index.rows_of(key), expected, "{key:?} in {keys:?}");
+        let Ok(index) = KeyIndex::new(&keys, Vec::new()) else { panic!("{keys:?}") };
+        let bounds = ["", "a", "b", "k", "ka", "kaa", "kb", "kc", "kd", "z"].map(str::as_bytes);
+        for (start, end) in bounds.iter().flat_map(|start| bounds.map(|end| (*start, end))) {
+            let mut expected =
+                Vec::from_iter((0..keys.len()).filter(|row| (start..end).contains(&keys[*row])));
+            expected.sort_by_key(|row| keys[*row]);
+            let range = KeyRange { start: start.to_vec(), end: end.to_vec() };
+            let found = Vec::from_iter(index.within(&range).map(|rank| index.row(rank)));
+            assert_eq!(found, expected, "{range:?} in {keys:?}");
         }
     }
 }
 
-fn candidates(pages: &[(u8, u8)], key: u8) -> Vec<(usize, usize)> {
-    let page = |(row, (min, max)): (usize, &(u8, u8))| {
-        (KeyBounds { min: vec![*min], max: vec![*max] }, row..row + 1)
+/// Returns the numbers of the pages that may have a key, unless the file needs a run.
+fn candidates(pages: &[(u8, u8)], key: u8) -> Option<Vec<usize>> {
+    let page = |(row, (min, max)): (usize, &(u8, u8))| Page {
+        keys: KeyRange { start: vec![*min], end: vec![*max + 1] },
+        rows: row..row + 1,
     };
-    let spans = Spans::of(pages.iter().enumerate().map(page).collect());
-    let group = Group { rows: pages.len(), chunk_rows: Vec::new(), key_row_bytes: 1, spans };
-    group.candidates(&[key]).map(|rows| (rows.start, rows.end)).collect()
+    let pages = Pages::new(pages.iter().enumerate().map(page).collect())?;
+    Some(pages.within(&KeyRange::of_prefix(&[key])).map(|it| it.rows.start).collect())
 }
 
 #[test]
 fn pages_are_selected_in_any_order_unless_many_overlap() {
     let shuffled = [(20, 29), (0, 9), (30, 49), (10, 39)];
-    assert_eq!(candidates(&shuffled, 5), [(1, 2)]);
-    assert_eq!(candidates(&shuffled, 29), [(0, 1), (3, 4)]);
-    assert_eq!(candidates(&shuffled, 50), []);
-    assert_eq!(candidates(&[(0, 9); OVERLAP_MAX + 1], 5), [(0, OVERLAP_MAX + 1)]);
-    assert_eq!(candidates(&[(0, 9); OVERLAP_MAX + 1], 10), []);
+    assert_eq!(candidates(&shuffled, 5), Some(vec![1]));
+    assert_eq!(candidates(&shuffled, 29), Some(vec![3, 0]));
+    assert_eq!(candidates(&shuffled, 35), Some(vec![3, 2]));
+    assert_eq!(candidates(&shuffled, 50), Some(Vec::new()));
+    assert_eq!(candidates(&[(0, 9); OVERLAP_MAX], 10), Some(Vec::new()));
+    assert_eq!(candidates(&[(0, 9); OVERLAP_MAX + 1], 5), None);
 }
 
 #[tokio::test]
-async fn random_keys_that_exceed_the_cache_are_found_without_a_scan() {
+async fn random_keys_that_exceed_a_few_pages_are_found_without_a_scan() {
     let (mut lake, mut schema) = (Lake::new(), keyed_schema());
     (schema.key_columns, schema.fields[2].nullable) = (vec!["v".to_owned()], false);
     let t = lake.register("t", schema);
@@ -68,18 +74,8 @@ async fn random_keys_that_exceed_the_cache_are_found_without_a_scan() {
         );
     }
     assert_eq!(lake.sql(&query(&format!("t AS OF {before}"), "77")).await, ["77"]);
-    let indexes = || {
-        let entries = std::fs::read_dir(lake.spill.path()).expect("exists").flatten();
-        Vec::from_iter(entries.map(|it| it.path()).filter(|it| it.is_file()))
-    };
-    let corrupt = indexes();
-    for path in &corrupt {
-        alluvium_stdx::durable::write(path, b"corrupt").expect("writable");
-    }
-    for _scan_then_rebuild in 0..2 {
-        assert_eq!(lake.sql(&query("t", "12")).await, ["12"]);
-    }
-    assert!(indexes().iter().any(|path| !corrupt.contains(path)));
+    let mut runs = std::fs::read_dir(lake.spill.path().join("runs")).expect("exists").flatten();
+    assert!(runs.next().is_some());
 }
 
 /// Compares a query with its run as a scan, and returns whether it needed no whole plan.

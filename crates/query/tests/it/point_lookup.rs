@@ -13,7 +13,8 @@ async fn a_question_for_a_key_passes_over_deltas_that_are_known_not_to_have_it()
     for id in 1..=5 {
         lake.append(t, &rows(&[(id, Some(10), None)]));
     }
-    let by_key = "SELECT id, n FROM t WHERE id > 2 AND id < 4";
+    // The ordered index would serve a single range.
+    let by_key = "SELECT id, n FROM t WHERE id > 2 AND id < 4 OR id < 0";
     let first = explained(&lake, by_key).await;
     assert!(first.contains("deltas=5, rows=5"), "nothing is known of them yet: {first}");
     let second = explained(&lake, by_key).await;

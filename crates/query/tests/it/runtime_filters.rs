@@ -78,8 +78,11 @@ async fn a_single_minimum_skips_the_files_that_cannot_lower_it() {
     let rows = |from: usize| {
         format!("SELECT i, nullif(i / 100, 0), 'v' FROM generate_series({from}, {from} + 99) s(i)")
     };
-    let t = lake.create_as("t", &rows(0)).await;
-    for file in 1..12 {
+    // The ordered index would serve the minimum of a key.
+    let mut schema = crate::lake::keyed_schema();
+    schema.key_columns.clear();
+    let t = lake.register("t", schema);
+    for file in 0..12 {
         lake.insert(t, &rows(100 * file)).await;
     }
     assert_eq!(lake.sql("SELECT min(id) FROM t").await, ["0"]);

@@ -22,8 +22,10 @@ use alluvium_state_machine::record::IndexRecord;
 use crate::view::ViewTable;
 
 pub mod description;
+pub mod first_rows;
 pub mod functions;
 mod hybrid;
+mod sorted_scan;
 mod text;
 mod text_pattern;
 pub mod top_k;

@@ -1,10 +1,10 @@
-//! The rows of a key in a data file, through cached key indexes and decoded chunks of columns.
+//! Reads keys and rows of a data file, through cached key indexes and decoded chunks of columns.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray as _, RecordBatch, UInt32Array};
-use arrow::compute::take;
+use arrow::compute::{concat, take};
 use arrow::datatypes::{SchemaRef, UInt64Type};
 use datafusion::parquet::arrow::ProjectionMask;
 use datafusion::parquet::arrow::arrow_reader::{ArrowReaderOptions, RowSelection};
@@ -12,24 +12,21 @@ use datafusion::parquet::arrow::async_reader::{
     ParquetObjectReader, ParquetRecordBatchStreamBuilder,
 };
 use datafusion::parquet::file::metadata::PageIndexPolicy;
-use futures::TryStreamExt as _;
+use futures::{FutureExt as _, TryStreamExt as _};
 
 use alluvium_materialize::lance::index::IndexedVersion;
-use alluvium_rows::{INDEX_COLUMN, KeyEncoder, adapt};
-use alluvium_stdx::memory::scaled;
+use alluvium_rows::{INDEX_COLUMN, adapt};
 use alluvium_storage::BucketKind;
 use alluvium_types::{DataType, LogIndex, Schema};
 
 use super::key_index::KeyIndex;
-use super::layout::{Layout, OVERLAP_MAX};
+use super::layout::{Layout, Page};
 use super::parts::LiveFile;
-use super::{ENTRY_BYTES, FileKey, Found, INDEX_CACHE_BYTES, Lookup, Miss, lock};
+use super::probe::Index;
+use super::run::Run;
+use super::{ENTRY_BYTES, FileKey, Lookup, Miss, lock};
 use crate::cache::footers::{FOOTER_HINT_BYTES, read_footer};
 
-/// What a key index takes for each row beside its key, at most.
-const INDEX_ROW_BYTES: usize = 13;
-/// In a large table, a file is searched by hash if its statistics leave more rows than this.
-const ORDERED_ROWS_MAX: usize = OVERLAP_MAX * alluvium_parquet::limits::PAGE_ROWS;
 /// The columns that are decoded at once. Each holds a page and a dictionary meanwhile.
 const DECODED_COLUMNS_MAX: usize = 8;
 /// The row group in the cache key of a single row, which has its position in the file.
@@ -38,58 +35,39 @@ const SINGLE_ROWS: usize = usize::MAX;
 /// A file that a lookup reads.
 pub(super) struct OpenFile<'a> {
     pub(super) lookup: &'a Lookup<'a>,
-    file: &'a LiveFile,
+    pub(super) file: Arc<LiveFile>,
     pub(super) key: FileKey,
     pub(super) layout: Arc<Layout>,
 }
 
+/// A row of a data file.
+pub(super) struct FileRow {
+    pub(super) position: usize,
+    /// Its narrow columns, if it was found in a run.
+    pub(super) values: Box<[u8]>,
+}
+
 impl Lookup<'_> {
-    /// Adds a file's rows of a key that its last tombstone does not hide.
-    pub(super) async fn read_file(
+    pub(super) async fn open(
         &self,
-        file: &LiveFile,
-        table_rows: usize,
-        (key, deleted_at): (&[u8], LogIndex),
-        found: &mut Found,
-    ) -> Result<(), Miss> {
-        let id = (self.dataset.key(), file.record.file, file.record.generation);
-        let cached = lock(&self.caches.layouts).get(&id);
+        file: &Arc<LiveFile>,
+        index: &Index,
+    ) -> Result<OpenFile<'_>, Miss> {
+        let key = (self.dataset.key(), file.record.file, file.record.generation);
+        let cached = lock(&self.caches.layouts).get(&(key, index.id));
         let layout = match cached {
             Some(layout) => layout,
-            None => Box::pin(self.load_layout(file)).await?,
+            None => {
+                let layout = Arc::new(self.load_layout(file, index).boxed().await?);
+                lock(&self.caches.layouts).put(
+                    (key, index.id),
+                    Arc::clone(&layout),
+                    layout.bytes(),
+                );
+                layout
+            }
         };
-        let groups = layout.groups.iter().enumerate();
-        let spans: Vec<(usize, Range<usize>)> = groups
-            .flat_map(|(number, group)| group.candidates(key).map(move |rows| (number, rows)))
-            .collect();
-        let Some((first, _)) = spans.first() else { return Ok(()) };
-        let row_bytes = layout.groups[*first].key_row_bytes + INDEX_ROW_BYTES;
-        let count: usize = spans.iter().map(|(_, rows)| rows.len()).sum();
-        let new = spans
-            .iter()
-            .filter(|(group, rows)| !found.indexes.contains(&(id.1, *group, rows.start)));
-        let index_bytes = found.index_bytes + new.map(|it| it.1.len() * row_bytes).sum::<usize>();
-        // Indexes that evict each other would be built again by every lookup.
-        let limit = scaled(INDEX_CACHE_BYTES) / 2;
-        let is_large = limit < table_rows * row_bytes && ORDERED_ROWS_MAX < count;
-        let (open, mut matches) = (OpenFile { lookup: self, file, key: id, layout }, Vec::new());
-        if is_large || limit < index_bytes {
-            matches = Box::pin(open.rows_by_hash(key, &spans, found)).await?;
-        } else {
-            found.index_bytes = index_bytes;
-            for (group, rows) in spans {
-                found.indexes.insert((id.1, group, rows.start));
-                let index = open.key_index(group, rows.clone()).await?;
-                matches.extend(index.rows_of(key).into_iter().map(|row| (group, rows.start + row)));
-            }
-        }
-        for (group, row) in matches {
-            if deleted_at <= file.visible_after || deleted_at <= open.written_at(group, row).await?
-            {
-                found.push(open.row(group, row).await?)?;
-            }
-        }
-        Ok(())
+        Ok(OpenFile { lookup: self, file: Arc::clone(file), key, layout })
     }
 
     fn reader(&self, file: &LiveFile) -> Result<ParquetObjectReader, Miss> {
@@ -103,7 +81,7 @@ impl Lookup<'_> {
         Ok(reader.with_file_size(open.len_bytes).with_footer_size_hint(FOOTER_HINT_BYTES))
     }
 
-    async fn load_layout(&self, file: &LiveFile) -> Result<Arc<Layout>, Miss> {
+    async fn load_layout(&self, file: &LiveFile, index: &Index) -> Result<Layout, Miss> {
         let options = ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Optional);
         let footer = read_footer(&mut self.reader(file)?, options).await?;
         let schema = self.dataset.schema_version(&self.sources.view, file.record.schema_version)?;
@@ -111,35 +89,59 @@ impl Lookup<'_> {
         if !names.eq(footer.schema().fields().iter().map(|field| field.name())) {
             return Err(Miss::NeedsScan);
         }
-        let layout = Arc::new(Layout::new(footer, schema)?);
-        let id = (self.dataset.key(), file.record.file, file.record.generation);
-        lock(&self.caches.layouts).put(id, Arc::clone(&layout), layout.bytes());
-        Ok(layout)
+        Layout::new(footer, schema, index)
     }
 }
 
 impl OpenFile<'_> {
-    async fn key_index(&self, group: usize, rows: Range<usize>) -> Result<Arc<KeyIndex>, Miss> {
-        let (cache, id) = (&self.lookup.caches.indexes, (self.key, group, rows.start));
+    pub(super) async fn key_index(
+        &self,
+        page: &Page,
+        index: &Index,
+    ) -> Result<Arc<KeyIndex>, Miss> {
+        let (cache, id) = (&self.lookup.caches.indexes, (self.key, index.id, page.rows.start));
         let cached = lock(cache).get(&id);
-        if let Some(index) = cached {
-            return Ok(index);
+        if let Some(keys) = cached {
+            return Ok(keys);
         }
-        let (schema, columns) = (&self.layout.schema, self.layout.key_columns());
-        let batch = Box::pin(self.decode(group, &columns, rows)).await?;
-        let index = Arc::new(KeyIndex::new(&KeyEncoder::new(schema)?, &batch)?);
-        lock(cache).put(id, Arc::clone(&index), index.bytes());
-        Ok(index)
+        let (schema, group) = (&self.layout.schema, self.layout.group_of(page.rows.start));
+        let first = page.rows.start - self.layout.groups[group].start;
+        let (columns, rows) = (index.columns_in(schema), first..first + page.rows.len());
+        let batch = self.decode(group, &columns, rows).boxed().await?;
+        let (mut bytes, mut ends, mut key_starts) = (Vec::new(), vec![0], Vec::new());
+        index.encode(&batch, schema, |key, key_start| {
+            bytes.extend_from_slice(key);
+            ends.push(bytes.len());
+            key_starts.push(u32::try_from(key_start).expect("a batch is under 4 GiB"));
+        })?;
+        let keys = Vec::from_iter(ends.windows(2).map(|pair| &bytes[pair[0]..pair[1]]));
+        let keys = Arc::new(KeyIndex::new(&keys, key_starts)?);
+        lock(cache).put(id, Arc::clone(&keys), keys.bytes());
+        Ok(keys)
     }
 
-    /// Returns the index of the entry that added a row.
-    async fn written_at(&self, group: usize, row: usize) -> Result<LogIndex, Miss> {
-        let (_, value) =
-            self.values(group, &[self.layout.schema.fields.len()], row).await?.remove(0);
-        Ok(LogIndex(value.as_primitive_opt::<UInt64Type>().ok_or(Miss::NeedsScan)?.value(0)))
+    /// Returns whether the last tombstone of a row's key leaves it.
+    pub(super) async fn is_visible(
+        &self,
+        position: usize,
+        deleted_at: LogIndex,
+    ) -> Result<bool, Miss> {
+        if deleted_at <= self.file.visible_after || self.file.hidden_after < deleted_at {
+            return Ok(deleted_at <= self.file.visible_after);
+        }
+        let (_, written) =
+            self.values(&[self.layout.schema.fields.len()], position).await?.remove(0);
+        Ok(deleted_at.0
+            <= written.as_primitive_opt::<UInt64Type>().ok_or(Miss::NeedsScan)?.value(0))
     }
 
-    async fn row(&self, group: usize, row: usize) -> Result<RecordBatch, Miss> {
+    /// Returns the wanted columns of some rows, and takes their size from `bytes_left`.
+    pub(super) async fn rows(
+        &self,
+        rows: &[FileRow],
+        run: Option<&Run>,
+        bytes_left: &mut u64,
+    ) -> Result<RecordBatch, Miss> {
         let (lookup, own) = (self.lookup, &self.layout.schema);
         let wanted = lookup.columns.iter().map(|at| lookup.dataset.schema.fields[*at].id);
         let mut columns =
@@ -148,41 +150,65 @@ impl OpenFile<'_> {
             // All were added after this file was written, but a batch needs a column.
             columns.push(0);
         }
-        let values = self.values(group, &columns, row).await?;
-        let named = values.into_iter().map(|(column, value)| (&own.fields[column].name, value));
-        lookup.as_result(&RecordBatch::try_from_iter(named)?, own)
+        columns.sort_unstable();
+        let mut found = Vec::new();
+        if let Some(run) = run.filter(|_| !self.layout.narrow.is_empty()) {
+            let narrow = run.decode(rows.iter().map(|it| &*it.values))?;
+            found.extend(self.layout.narrow.iter().copied().zip(narrow));
+            columns.retain(|it| !self.layout.narrow.contains(it));
+        }
+        let mut values = vec![Vec::new(); columns.len()];
+        for row in rows.iter().filter(|_| !columns.is_empty()) {
+            for ((_, value), all) in
+                self.values(&columns, row.position).await?.into_iter().zip(&mut values)
+            {
+                // Slices of many chunks would keep them all in memory.
+                all.push(if rows.len() == 1 { value } else { copied(&value, bytes_left)? });
+            }
+        }
+        for (column, values) in columns.into_iter().zip(values) {
+            found.push((column, concat(&Vec::from_iter(values.iter().map(AsRef::as_ref)))?));
+        }
+        let named = found.into_iter().map(|(column, values)| (&own.fields[column].name, values));
+        let result = lookup.as_result(&RecordBatch::try_from_iter(named)?, own)?;
+        if rows.len() == 1 || run.is_some() {
+            let bytes = alluvium_rows::slice_bytes(&result);
+            *bytes_left = bytes_left.checked_sub(bytes).ok_or(Miss::NeedsScan)?;
+        }
+        Ok(result)
     }
 
     /// Returns each column with its value in a row, as a slice of its chunk, by ascending column.
     async fn values(
         &self,
-        group: usize,
         columns: &[usize],
-        row: usize,
+        position: usize,
     ) -> Result<Vec<(usize, ArrayRef)>, Miss> {
+        let group = self.layout.group_of(position);
         let (layout, cache) = (&self.layout.groups[group], &self.lookup.caches.columns);
+        let row = position - layout.start;
         let (mut values, mut missing) = (Vec::with_capacity(columns.len()), Vec::new());
         for &column in columns {
-            let offset = row % layout.chunk_rows[column];
+            let offset = row % layout.chunk_rows(column);
             match lock(cache).get(&(self.key, group, column, row - offset)) {
                 Some(chunk) => values.push((column, chunk.slice(offset, 1))),
                 None => missing.push(column),
             }
         }
         for column in std::mem::take(&mut missing) {
-            match self.vector(column, self.layout.starts[group] + row).await? {
+            match self.vector(column, position).await? {
                 Some(vector) => values.push((column, vector)),
                 None => missing.push(column),
             }
         }
         // Chunks of equal length take one request together.
-        missing.sort_by_key(|column| (layout.chunk_rows[*column], *column));
-        while let Some(count) = missing.first().map(|column| layout.chunk_rows[*column]) {
-            let alike = missing.partition_point(|column| layout.chunk_rows[*column] == count);
+        missing.sort_by_key(|column| (layout.chunk_rows(*column), *column));
+        while let Some(count) = missing.first().map(|column| layout.chunk_rows(*column)) {
+            let alike = missing.partition_point(|column| layout.chunk_rows(*column) == count);
             let columns = Vec::from_iter(missing.drain(..alike.min(DECODED_COLUMNS_MAX)));
             let start = row - row % count;
             let rows = start..layout.rows.min(start + count);
-            let chunks = Box::pin(self.decode(group, &columns, rows)).await?;
+            let chunks = self.decode(group, &columns, rows).boxed().await?;
             for (column, chunk) in columns.into_iter().zip(chunks.columns()) {
                 values.push((column, chunk.slice(row - start, 1)));
                 let bytes = ENTRY_BYTES + chunk.get_array_memory_size();
@@ -243,7 +269,7 @@ impl OpenFile<'_> {
         rows: Range<usize>,
     ) -> Result<RecordBatch, Miss> {
         let Layout { footer, schema, groups, .. } = self.layout.as_ref();
-        let (reader, count) = (self.lookup.reader(self.file)?, rows.len());
+        let (reader, count) = (self.lookup.reader(&self.file)?, rows.len());
         let mut batches =
             ParquetRecordBatchStreamBuilder::new_with_metadata(reader, footer.clone())
                 .with_projection(ProjectionMask::roots(
@@ -262,4 +288,12 @@ impl OpenFile<'_> {
         let read = Schema { fields: fields.collect(), key_columns: Vec::new() };
         Ok(adapt(&batch.ok_or(Miss::NeedsScan)?, schema, &read)?)
     }
+}
+
+/// Copies one value, and takes its size from `bytes_left`.
+fn copied(value: &ArrayRef, bytes_left: &mut u64) -> Result<ArrayRef, Miss> {
+    let copy = take(value, &UInt32Array::from(vec![0]), None)?;
+    *bytes_left =
+        bytes_left.checked_sub(copy.get_buffer_memory_size() as u64).ok_or(Miss::NeedsScan)?;
+    Ok(copy)
 }

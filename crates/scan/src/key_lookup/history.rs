@@ -1,32 +1,52 @@
-//! The tombstones and unsealed rows of a table by key, extended as the log grows.
+//! The tombstones and unsealed rows of a table by the keys of an index, extended as the log grows.
 //!
 //! It holds facts that never change: a tombstone names a key, or a delta has it in some row.
 //! Invariant: it has all facts of each kind that lie above that kind's floor and at or below `upto`.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::ops::Bound;
+use std::sync::{Arc, Mutex, MutexGuard};
 
-use alluvium_rows::{KeyEncoder, adapt};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DeltaRecord;
 use alluvium_stdx::memory::scaled;
 use alluvium_types::LogIndex;
 
 use super::parts::Parts;
+use super::probe::{Index, KeyRange, Probe};
 use super::{
-    ENTRY_BYTES, HISTORY_CACHE_BYTES, INLINE_LOG_BYTES, LOOKUP_UNSEALED_ROWS_MAX, Lookup, Miss,
-    ROWS_MAX, lock,
+    ENTRY_BYTES, EXAMINED_MAX, HISTORY_CACHE_BYTES, INLINE_LOG_BYTES, LOOKUP_UNSEALED_ROWS_MAX,
+    Lookup, Miss, ROWS_MAX, lock,
 };
 
 /// What a fact takes beside its key.
-const FACT_BYTES: usize = 72;
+const FACT_BYTES: usize = 80;
 /// One table may use this much; with more, its lookups scan until a seal or a compaction.
 const BYTES_MAX: usize = HISTORY_CACHE_BYTES * 3 / 4;
 /// The most log entries and tombstone keys that a lookup catches up with on a client's thread.
 const INLINE_GAP_MAX: u64 = 512;
 
-/// A key, the index of a tombstone or delta, and the row in a delta.
-type Fact = (Box<[u8]>, LogIndex, usize);
+/// A key of a tombstone, or a row of a delta.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Fact {
+    pub(super) key: Box<[u8]>,
+    /// That of the tombstone or the delta.
+    pub(super) index: LogIndex,
+    pub(super) row: usize,
+    /// Where the table's key begins in `key`.
+    key_start: usize,
+}
+
+impl Fact {
+    /// Returns the lowest fact of a key at an index.
+    fn first(key: &[u8], index: LogIndex) -> Self {
+        Self { key: key.into(), index, row: 0, key_start: 0 }
+    }
+
+    fn bytes(&self) -> usize {
+        FACT_BYTES + self.key.len()
+    }
+}
 
 #[derive(Default)]
 struct Facts {
@@ -40,7 +60,7 @@ struct Facts {
 
 impl Facts {
     fn insert(&mut self, fact: Fact) {
-        let bytes = FACT_BYTES + fact.0.len();
+        let bytes = fact.bytes();
         self.bytes += if self.all.insert(fact) { bytes } else { 0 };
     }
 
@@ -54,8 +74,8 @@ impl Facts {
         // One step behind, for the lookups that began before a seal or compaction.
         if self.needed < new.needed {
             let floor = self.needed;
-            self.all.retain(|(_, index, _)| floor < *index);
-            self.bytes = self.all.iter().map(|fact| FACT_BYTES + fact.0.len()).sum();
+            self.all.retain(|fact| floor < fact.index);
+            self.bytes = self.all.iter().map(Fact::bytes).sum();
             self.floor = self.floor.max(floor);
         }
         self.needed = new.needed;
@@ -69,7 +89,7 @@ impl Facts {
         from: LogIndex,
         to: LogIndex,
     ) -> impl DoubleEndedIterator<Item = &Fact> {
-        self.all.range((Box::from(key), from, 0)..=(Box::from(key), to, usize::MAX))
+        self.all.range(Fact::first(key, from.min(to.next()))..Fact::first(key, to.next()))
     }
 }
 
@@ -82,12 +102,56 @@ pub(super) struct History {
     too_large_at: Option<LogIndex>,
 }
 
-/// What the log says about a key at an index.
-pub(super) struct KeyHistory {
-    /// The last tombstone that matters, or zero.
-    pub(super) deleted_at: LogIndex,
-    /// The delta and row of each append since. Some may have been sealed.
-    pub(super) rows: Vec<(LogIndex, usize)>,
+/// The history of a table at the index of a lookup.
+pub(super) struct HistoryAt<'a> {
+    // Concurrent lookups extend it. It is held for one search.
+    shared: Arc<Mutex<History>>,
+    parts: &'a Parts,
+    at: LogIndex,
+}
+
+impl HistoryAt<'_> {
+    /// Other lookups may have dropped facts since the last call.
+    fn complete(&self) -> Result<MutexGuard<'_, History>, Miss> {
+        let history = lock(&self.shared);
+        let is_complete = self.at <= history.upto && history.covers(self.parts);
+        if is_complete { Ok(history) } else { Err(Miss::NeedsScan) }
+    }
+
+    /// Returns the last tombstone of one of the table's keys that matters, or zero.
+    pub(super) fn deleted_at(&self, key: &[u8]) -> Result<LogIndex, Miss> {
+        Ok(self.complete()?.deleted_at(key, self.at))
+    }
+
+    /// Returns the first rows of a range that no tombstone hides. Some may have been sealed.
+    pub(super) fn rows_in(&self, range: &KeyRange, probe: &Probe) -> Result<Vec<Fact>, Miss> {
+        let (history, mut found) = (self.complete()?, Vec::new());
+        if history.rows.all.is_empty() {
+            return Ok(found);
+        }
+        let [mut start, mut end] =
+            [&range.start, &range.end].map(|it| Fact::first(it, LogIndex(0)));
+        // One more than a lookup may return.
+        let wanted = probe.rows_max().min(ROWS_MAX + 1);
+        for _ in 0..EXAMINED_MAX {
+            let bounds = (Bound::Included(&start), Bound::Excluded(&end));
+            let left =
+                (start < end && found.len() < wanted).then(|| history.rows.all.range(bounds));
+            let next = left
+                .and_then(|mut it| if probe.is_descending() { it.next_back() } else { it.next() });
+            let Some(Fact { key, key_start, .. }) = next else { return Ok(found) };
+            // It skips the versions that later ones have replaced.
+            let deleted_at = history.deleted_at(&key[*key_start..], self.at);
+            let rows =
+                history.rows.of(key, deleted_at.max(self.parts.deltas_after.next()), self.at);
+            found.extend(rows.take(wanted - found.len()).cloned());
+            match probe.is_descending() {
+                true => end = Fact::first(key, LogIndex(0)),
+                false => start = Fact::first(key, LogIndex::MAX),
+            }
+        }
+        Err(Miss::NeedsScan)
+    }
 }
 
 impl History {
@@ -99,24 +163,22 @@ impl History {
         self.tombstones.floor <= parts.tombstones_after && self.rows.floor <= parts.deltas_after
     }
 
-    fn of(&self, key: &[u8], parts: &Parts, at: LogIndex) -> KeyHistory {
-        let last = self.tombstones.of(key, LogIndex(0), at).next_back();
-        let deleted_at = last.map_or(LogIndex(0), |(_, index, _)| *index);
-        let rows = self.rows.of(key, deleted_at, at).filter(|it| parts.deltas_after < it.1);
-        // One more than a lookup may return.
-        let rows = rows.take(ROWS_MAX + 1).map(|(_, index, row)| (*index, *row)).collect();
-        KeyHistory { deleted_at, rows }
+    fn deleted_at(&self, key: &[u8], at: LogIndex) -> LogIndex {
+        if self.tombstones.all.is_empty() {
+            return LogIndex(0);
+        }
+        self.tombstones.of(key, LogIndex(0), at).next_back().map_or(LogIndex(0), |it| it.index)
     }
 }
 
 impl Lookup<'_> {
-    pub(super) fn histories(
+    pub(super) fn history<'a>(
         &self,
-        parts: &Parts,
-        keys: &[Vec<u8>],
-    ) -> Result<Vec<KeyHistory>, Miss> {
+        parts: &'a Parts,
+        index: &Index,
+    ) -> Result<HistoryAt<'a>, Miss> {
         let (dataset, at) =
-            ((self.dataset.key(), self.dataset.record.schema_version), self.dataset.at);
+            ((self.dataset.key(), self.dataset.record.schema_version, index.id), self.dataset.at);
         // Shared, so that concurrent lookups of a table extend its history once.
         let shared: Arc<Mutex<History>> =
             lock(&self.caches.histories).get(&dataset).unwrap_or_default();
@@ -127,21 +189,17 @@ impl Lookup<'_> {
         if history.upto < at {
             let after = if history.covers(parts) { history.upto } else { LogIndex(0) };
             drop(history);
-            let new = self.read_history(parts, after)?;
+            let new = self.read_history(parts, index, after)?;
             history = lock(&shared);
             merge(&mut history, new, after);
             lock(&self.caches.histories).put(dataset, Arc::clone(&shared), history.bytes());
         }
-        let found: Vec<KeyHistory> = keys.iter().map(|key| history.of(key, parts, at)).collect();
-        let is_complete = at <= history.upto && history.covers(parts);
-        match is_complete && found.iter().all(|it| it.rows.len() <= ROWS_MAX) {
-            true => Ok(found),
-            false => Err(Miss::NeedsScan),
-        }
+        drop(history);
+        Ok(HistoryAt { shared, parts, at })
     }
 
     /// Reads the facts above `after` that lookups at this index need.
-    fn read_history(&self, parts: &Parts, after: LogIndex) -> Result<History, Miss> {
+    fn read_history(&self, parts: &Parts, index: &Index, after: LogIndex) -> Result<History, Miss> {
         let (dataset, at) = (self.dataset.key(), self.dataset.at);
         let above =
             |needed: LogIndex| Facts { floor: needed.max(after), needed, ..Facts::default() };
@@ -156,7 +214,7 @@ impl Lookup<'_> {
             let deltas = self.dataset.guard(view, |view| {
                 Ok(catalog::deltas_in(view, dataset, LogIndex(rows.floor.0 + 1), at, at)?)
             })?;
-            self.add_rows(&deltas, &mut rows)?;
+            self.add_rows(&deltas, index, &mut rows)?;
             let blocks = self.dataset.guard(view, |view| {
                 Ok(catalog::tombstones_after(view, dataset, tombstones.floor, at)?)
             })?;
@@ -168,30 +226,31 @@ impl Lookup<'_> {
                 self.allow_blocking()?;
             }
             for (index, block) in &blocks {
-                block.iter().for_each(|key| tombstones.insert((key.into(), *index, 0)));
+                block.iter().for_each(|key| tombstones.insert(Fact::first(key, *index)));
             }
         }
         Ok(History { upto: at, tombstones, rows, too_large_at: None })
     }
 
-    fn add_rows(&self, deltas: &[(LogIndex, DeltaRecord)], facts: &mut Facts) -> Result<(), Miss> {
+    fn add_rows(
+        &self,
+        deltas: &[(LogIndex, DeltaRecord)],
+        index: &Index,
+        facts: &mut Facts,
+    ) -> Result<(), Miss> {
         if LOOKUP_UNSEALED_ROWS_MAX < deltas.iter().map(|(_, delta)| delta.rows).sum() {
             return Err(Miss::NeedsScan);
         }
         if INLINE_LOG_BYTES < deltas.iter().map(|(_, delta)| delta.bytes).sum() {
             self.allow_blocking()?;
         }
-        let mut key_schema = self.dataset.schema.clone();
-        key_schema.fields.retain(|field| key_schema.key_columns.contains(&field.name));
-        let encoder = KeyEncoder::new(&key_schema)?;
-        for (index, delta) in deltas {
-            let ((schema, batches), mut first) = (self.decode(*index, delta)?, 0);
+        for (at, delta) in deltas {
+            let ((schema, batches), mut row) = (self.decode(*at, delta)?, 0);
             for batch in batches {
-                encoder.encode_rows(&adapt(&batch, &schema, &key_schema)?, |row, key| {
-                    facts.insert((key.into(), *index, first + row));
-                    Ok(())
+                index.encode(&batch, &schema, |key, key_start| {
+                    facts.insert(Fact { key: key.into(), index: *at, row, key_start });
+                    row += 1;
                 })?;
-                first += batch.num_rows();
             }
         }
         Ok(())

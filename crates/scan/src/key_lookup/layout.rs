@@ -1,111 +1,144 @@
-//! From a file's footer: which of its rows may have a key, and how many rows to decode at a time.
+//! From a file's footer: which of its pages may have a range of keys, and how many rows to decode at a time.
 
 use std::ops::Range;
 
+use arrow::array::Array as _;
 use datafusion::parquet::arrow::arrow_reader::ArrowReaderMetadata;
 use datafusion::parquet::arrow::arrow_reader::statistics::StatisticsConverter;
 use datafusion::parquet::file::metadata::RowGroupMetaData;
 
+use alluvium_materialize::KeyBounds;
+use alluvium_parquet::limits::PAGE_ROWS;
 use alluvium_types::{DataType, Field, Schema};
 
-use super::{Bounds, ENTRY_BYTES, Miss, encode_column};
+use super::probe::{Index, KeyRange, encode_values};
+use super::{ENTRY_BYTES, Miss};
 
 /// A column is decoded and cached in chunks of about this size, and of at most one page's rows.
 const CHUNK_BYTES: usize = 256 * 1024;
 const CHUNK_ROWS_MAX: usize = 4_096;
-/// Pages of one row group that may have the same key. With more, the group gets one index. A
-/// parallel load writes sorted batches in any order, so its pages overlap a little.
+/// The pages of a file that may have the same key. With more, the file gets a run. A parallel load
+/// writes sorted batches in any order, so its pages overlap a little.
 pub const OVERLAP_MAX: usize = 8;
+/// A run has the values of the columns that take at most this much for a row.
+const NARROW_BYTES_MAX: usize = 512;
 
+/// A data file, as one index reads it.
 pub(super) struct Layout {
     pub(super) footer: ArrowReaderMetadata,
     /// The file's columns. The hidden index column follows them.
     pub(super) schema: Schema,
     pub(super) groups: Vec<Group>,
-    /// The first row of each group.
-    pub(super) starts: Vec<usize>,
+    /// `None` if their bounds do not locate a key.
+    pub(super) pages: Option<Pages>,
+    /// The columns whose values a run has, ascending.
+    pub(super) narrow: Vec<usize>,
 }
 
 /// A row group.
-pub struct Group {
-    /// The number of its rows.
-    pub rows: usize,
-    /// For each column.
-    pub chunk_rows: Vec<usize>,
-    /// Of the key columns, decoded.
-    pub key_row_bytes: usize,
-    /// `None` without statistics.
-    pub spans: Option<Spans>,
-}
-
-/// The bounds of a row group's keys.
-pub struct Spans {
-    all: Bounds,
-    /// Of each page. Empty if too many of them overlap.
-    pages: Vec<(Bounds, Range<usize>)>,
+pub(super) struct Group {
+    /// The position of its first row in the file.
+    pub(super) start: usize,
+    pub(super) rows: usize,
+    /// For each column, decoded.
+    row_bytes: Vec<usize>,
 }
 
 impl Group {
-    /// Returns the ranges of rows that may have a key.
-    pub fn candidates(&self, key: &[u8]) -> impl Iterator<Item = Range<usize>> {
-        let (pages, is_whole) = match &self.spans {
-            Some(spans) if spans.all.may_have(key) => (&spans.pages[..], spans.pages.is_empty()),
-            spans => (&[][..], spans.is_none()),
-        };
-        let pages = pages.iter().filter(move |(bounds, _)| bounds.may_have(key));
-        pages.map(|(_, rows)| rows.clone()).chain(is_whole.then_some(0..self.rows))
+    pub(super) fn chunk_rows(&self, column: usize) -> usize {
+        1 << (CHUNK_BYTES / self.row_bytes[column]).clamp(1, CHUNK_ROWS_MAX).ilog2()
+    }
+
+    /// Returns the size of one row of some columns.
+    pub(super) fn bytes_of(&self, columns: &[usize]) -> usize {
+        columns.iter().map(|it| self.row_bytes[*it]).sum()
     }
 }
 
-impl Spans {
-    /// Combines the bounds and row ranges of pages. `None` without pages.
-    pub fn of(mut pages: Vec<(Bounds, Range<usize>)>) -> Option<Self> {
-        let (mut mins, mut maxes): (Vec<_>, Vec<_>) =
-            pages.iter().map(|(it, _)| (&it.min, &it.max)).unzip();
-        mins.sort();
-        maxes.sort();
-        let all = Bounds { min: (*mins.first()?).clone(), max: (*maxes.last()?).clone() };
-        if maxes.iter().zip(mins.iter().skip(OVERLAP_MAX)).any(|(max, later)| later <= max) {
-            pages = Vec::new();
+/// A page of the first column of an index.
+pub struct Page {
+    /// The bounds of its keys.
+    pub keys: KeyRange,
+    /// The positions of its rows in the file. They are in one row group.
+    pub rows: Range<usize>,
+}
+
+/// The pages of a file, by their lowest keys.
+pub struct Pages {
+    all: Vec<Page>,
+    /// For each page, the one with the highest key among it and those before it.
+    highest: Vec<usize>,
+}
+
+impl Pages {
+    /// Returns `None` if too many of them overlap.
+    #[must_use]
+    pub fn new(mut all: Vec<Page>) -> Option<Self> {
+        all.sort_by(|one, other| one.keys.start.cmp(&other.keys.start));
+        let mut ends = Vec::from_iter(all.iter().map(|it| &it.keys.end));
+        ends.sort();
+        if ends
+            .iter()
+            .zip(all.iter().skip(OVERLAP_MAX))
+            .any(|(end, later)| later.keys.start < **end)
+        {
+            return None;
         }
-        Some(Self { all, pages })
+        let highest = (0..all.len()).scan(0, |highest, nth| {
+            *highest = if all[*highest].keys.end < all[nth].keys.end { nth } else { *highest };
+            Some(*highest)
+        });
+        Some(Self { highest: highest.collect(), all })
+    }
+
+    /// Returns the pages that may have a key of a range.
+    pub fn within<'a>(&'a self, range: &KeyRange) -> impl Iterator<Item = &'a Page> {
+        let first = self.highest.partition_point(|it| self.all[*it].keys.end <= range.start);
+        let below = self.all[first..].iter().take_while(|it| it.keys.start < range.end);
+        below.filter(|it| range.start < it.keys.end)
     }
 }
 
 impl Layout {
-    pub(super) fn new(footer: ArrowReaderMetadata, schema: Schema) -> Result<Self, Miss> {
-        let first_key = *schema.key_fields().first().ok_or(Miss::NeedsScan)?;
-        let mut groups = Vec::new();
-        for (number, group) in footer.metadata().row_groups().iter().enumerate() {
-            let (rows, row_bytes) =
-                (usize::try_from(group.num_rows())?, row_bytes(group, &schema)?);
-            let chunk_rows = row_bytes
-                .iter()
-                .map(|bytes| 1 << (CHUNK_BYTES / bytes).clamp(1, CHUNK_ROWS_MAX).ilog2());
-            let keys = schema.fields.iter().zip(&row_bytes);
-            let keys = keys.filter(|(field, _)| schema.key_columns.contains(&field.name));
-            groups.push(Group {
-                rows,
-                chunk_rows: chunk_rows.collect(),
-                key_row_bytes: keys.map(|(_, bytes)| bytes).sum(),
-                spans: spans(&footer, number, rows, first_key),
-            });
+    pub(super) fn new(
+        footer: ArrowReaderMetadata,
+        schema: Schema,
+        index: &Index,
+    ) -> Result<Self, Miss> {
+        let first = &index.fields()[0];
+        // A column that was added later has only NULLs, which no probe selects.
+        let stored = schema.fields.iter().find(|it| it.id == first.id);
+        let (mut groups, mut pages, mut start) = (Vec::new(), Vec::new(), 0);
+        for (number, metadata) in footer.metadata().row_groups().iter().enumerate() {
+            let rows = usize::try_from(metadata.num_rows())?;
+            let group = Group { start, rows, row_bytes: row_bytes(metadata, &schema)? };
+            if let Some(field) = stored {
+                let is_same = field.data_type == first.data_type || index.is_primary();
+                let known = is_same.then(|| pages_of(&footer, number, &group, field)).flatten();
+                pages.extend(known.unwrap_or_else(|| unbounded_pages(&group)));
+            }
+            groups.push(group);
+            start += rows;
         }
-        let starts =
-            groups.iter().scan(0, |next, it| Some(std::mem::replace(next, *next + it.rows)));
-        Ok(Self { footer, schema, starts: starts.collect(), groups })
+        let arrow = alluvium_rows::to_arrow(&schema);
+        let is_narrow = |column: &usize| {
+            !arrow.field(*column).data_type().is_nested()
+                && groups.iter().all(|it| it.row_bytes[*column] <= NARROW_BYTES_MAX)
+        };
+        let narrow = (0..schema.fields.len()).filter(is_narrow).collect();
+        let pages = Pages::new(pages).filter(|_| !crate::spill::is_forced());
+        Ok(Self { footer, schema, groups, pages, narrow })
     }
 
-    /// Returns the positions of the key columns, ascending.
-    pub(super) fn key_columns(&self) -> Vec<usize> {
-        let Schema { fields, key_columns } = &self.schema;
-        (0..fields.len()).filter(|at| key_columns.contains(&fields[*at].name)).collect()
+    /// Returns the number of the row group that has a position.
+    pub(super) fn group_of(&self, position: usize) -> usize {
+        self.groups.partition_point(|it| it.start <= position) - 1
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let spans = self.groups.iter().flat_map(|group| &group.spans).flat_map(|it| &it.pages);
-        let spans: usize = spans.map(|(it, _)| 96 + it.min.len() + it.max.len()).sum();
-        ENTRY_BYTES + self.footer.metadata().memory_size() + spans
+        let pages = self.pages.iter().flat_map(|it| &it.all);
+        let pages: usize = pages.map(|it| 96 + it.keys.start.len() + it.keys.end.len()).sum();
+        ENTRY_BYTES + self.footer.metadata().memory_size() + pages
     }
 }
 
@@ -130,19 +163,43 @@ fn row_bytes(group: &RowGroupMetaData, schema: &Schema) -> Result<Vec<usize>, Mi
     bytes.into_iter().enumerate().map(per_row).collect()
 }
 
-fn spans(footer: &ArrowReaderMetadata, group: usize, rows: usize, field: &Field) -> Option<Spans> {
+fn unbounded_pages(group: &Group) -> Vec<Page> {
+    let end = group.start + group.rows;
+    let page =
+        |start| Page { keys: KeyRange::of_prefix(&[]), rows: start..end.min(start + PAGE_ROWS) };
+    (group.start..end).step_by(PAGE_ROWS).map(page).collect()
+}
+
+/// Returns the pages of a column that have a value, if the file has their bounds.
+fn pages_of(
+    footer: &ArrowReaderMetadata,
+    number: usize,
+    group: &Group,
+    field: &Field,
+) -> Option<Vec<Page>> {
     let (columns, offsets) = (footer.metadata().column_index()?, footer.metadata().offset_index()?);
     let pages =
         StatisticsConverter::try_new(&field.name, footer.schema(), footer.parquet_schema()).ok()?;
-    let mins = encode_column(field, pages.data_page_mins(columns, offsets, [&group]).ok()?).ok()?;
-    let maxes =
-        encode_column(field, pages.data_page_maxes(columns, offsets, [&group]).ok()?).ok()?;
-    let locations = offsets.get(group)?.get(pages.parquet_column_index()?)?.page_locations();
-    if mins.len() != locations.len() {
+    let mins = pages.data_page_mins(columns, offsets, [&number]).ok()?;
+    let maxes = pages.data_page_maxes(columns, offsets, [&number]).ok()?;
+    let nulls = pages.data_page_null_counts(columns, offsets, [&number]).ok()?;
+    let locations = offsets.get(number)?.get(pages.parquet_column_index()?)?.page_locations();
+    if [mins.len(), maxes.len(), nulls.len()] != [locations.len(); 3] {
         return None;
     }
     let starts = locations.iter().map(|page| usize::try_from(page.first_row_index).ok());
-    let starts: Vec<usize> = starts.chain([Some(rows)]).collect::<Option<_>>()?;
-    let bounds = mins.into_iter().zip(maxes).map(|(min, max)| Bounds { min, max });
-    Spans::of(bounds.zip(starts.windows(2).map(|pair| pair[0]..pair[1])).collect())
+    let starts: Vec<usize> = starts.chain([Some(group.rows)]).collect::<Option<_>>()?;
+    let has_bounds =
+        Vec::from_iter((0..mins.len()).map(|it| mins.is_valid(it) && maxes.is_valid(it)));
+    let bounds = encode_values(mins).ok()?.into_iter().zip(encode_values(maxes).ok()?);
+    let mut found = Vec::new();
+    for (nth, (min, max)) in bounds.enumerate() {
+        let rows = group.start + starts[nth]..group.start + starts[nth + 1];
+        if has_bounds[nth] {
+            found.push(Page { keys: KeyRange::of_bounds(KeyBounds { min, max }), rows });
+        } else if nulls.is_null(nth) || nulls.value(nth) != rows.len() as u64 {
+            return None;
+        }
+    }
+    Some(found)
 }

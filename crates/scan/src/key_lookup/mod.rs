@@ -1,47 +1,55 @@
-//! Finds the visible rows of a key without a scan (ADR 0052).
+//! The ordered index: finds the visible rows of some ranges of keys without a scan (ADR 0099).
 //!
-//! Everything here is derived, bounded in memory and optional. A lookup reports no errors: where it
+//! Everything here is derived, bounded and optional. A lookup reports no errors: where it
 //! fails or would be too large, the caller scans, and the scan says what is wrong.
 
-use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arrow::array::{ArrayRef, RecordBatch};
-use hash_index::HashIndex;
 use history::History;
 use key_index::KeyIndex;
 use layout::Layout;
 use parts::Parts;
+use probe::Probe;
+use runs::Runs;
 
-use alluvium_materialize::{KeyBounds as Bounds, read_delta};
-use alluvium_rows::{KeyEncoder, adapt, slice_bytes};
+use alluvium_materialize::read_delta;
+use alluvium_rows::{KeyEncoder, adapt};
+use alluvium_semantics::error::Error;
 use alluvium_state_machine::record::DeltaRecord;
-use alluvium_state_machine::{Key, Table, record_at};
+use alluvium_state_machine::{Key, Table, View, record_at};
+use alluvium_stdx::Spawner;
 use alluvium_stdx::memory::scaled;
 use alluvium_types::{DatasetKey, Field, FileId, LogIndex, Schema, SchemaVersion};
 
 use crate::cache::lru::{Cache, FILE_PASSES, UNSEALED_PASSES};
 use crate::snapshot::DatasetAt;
 use crate::sources::Sources;
-use crate::spill::SpillDirectory;
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
 
+mod checksummed;
 mod files;
-mod hash_index;
 mod history;
 pub mod key_index;
 pub mod layout;
 mod parts;
-mod unordered;
+pub mod probe;
+mod run;
+mod run_directory;
+mod runs;
+mod search;
 
 /// The most keys of one lookup.
 pub const KEYS_MAX: usize = crate::snapshot::uncommitted::Part::KEYS_MAX;
 /// The most unsealed rows that a key lookup indexes in one step. With more, it scans.
 pub const LOOKUP_UNSEALED_ROWS_MAX: u64 = 128 * 1024;
 /// The most rows and bytes that one lookup returns: no memory pool accounts for them.
-const ROWS_MAX: usize = 1_024;
+pub const ROWS_MAX: usize = 1_024;
 const BYTES_MAX: u64 = 8 * MIB as u64;
+/// The most rows, deleted ones included, that a lookup checks against the tombstones.
+const EXAMINED_MAX: usize = 64 * 1_024;
 
 const MIB: usize = 1024 * 1024;
 const PARTS_CACHE_BYTES: usize = 64 * MIB;
@@ -49,7 +57,6 @@ const HISTORY_CACHE_BYTES: usize = 64 * MIB;
 const DELTA_CACHE_BYTES: usize = 32 * MIB;
 const LAYOUT_CACHE_BYTES: usize = 32 * MIB;
 const INDEX_CACHE_BYTES: usize = 96 * MIB;
-const HASH_CACHE_BYTES: usize = 96 * MIB;
 const COLUMN_CACHE_BYTES: usize = 96 * MIB;
 /// What a cached value takes beside its contents.
 const ENTRY_BYTES: usize = 512;
@@ -77,59 +84,55 @@ type FileKey = (DatasetKey, FileId, u32);
 /// The rows of a delta, and their schema.
 type DecodedDelta = (Schema, Vec<RecordBatch>);
 
-/// What the lookups of an engine share. Only `building` is held across a read.
+/// What the lookups of an engine share. No lock is held across a read.
 pub struct KeyCaches {
     /// At the newest index that was asked for.
     parts: Mutex<Cache<DatasetKey, Parts>>,
-    /// By schema version, because the next may have another key.
-    histories: Mutex<Cache<(DatasetKey, SchemaVersion), Mutex<History>>>,
+    /// By schema version and index.
+    histories: Mutex<Cache<(DatasetKey, SchemaVersion, u128), Mutex<History>>>,
     deltas: Mutex<Cache<(DatasetKey, LogIndex), DecodedDelta>>,
-    layouts: Mutex<Cache<FileKey, Layout>>,
-    /// By row group and first row.
-    indexes: Mutex<Cache<(FileKey, usize, usize), KeyIndex>>,
-    /// By segment.
-    hashes: Mutex<Cache<(FileKey, usize), HashIndex>>,
-    /// Held while a hash index is built, so that concurrent lookups build it once.
-    building: futures::lock::Mutex<()>,
-    spill: SpillDirectory,
+    /// By index.
+    layouts: Mutex<Cache<(FileKey, u128), Layout>>,
+    /// By index and first row.
+    indexes: Mutex<Cache<(FileKey, u128, usize), KeyIndex>>,
+    runs: Runs,
     /// By row group, column and first row.
     columns: Mutex<Cache<(FileKey, usize, usize, usize), ArrayRef>>,
 }
 
 impl KeyCaches {
-    pub fn new(spill: SpillDirectory) -> Self {
+    /// No other process may write to `directory`. Runs are built in tasks of `spawner`.
+    pub fn new(directory: PathBuf, spawner: Arc<dyn Spawner>) -> Self {
         Self {
             parts: Mutex::new(Cache::new(scaled(PARTS_CACHE_BYTES))),
             histories: Mutex::new(Cache::new(scaled(HISTORY_CACHE_BYTES))),
             deltas: Mutex::new(Cache::new(scaled(DELTA_CACHE_BYTES))),
             layouts: Mutex::new(Cache::new(scaled(LAYOUT_CACHE_BYTES))),
             indexes: Mutex::new(Cache::new(scaled(INDEX_CACHE_BYTES))),
-            hashes: Mutex::new(Cache::new(scaled(HASH_CACHE_BYTES))),
-            building: futures::lock::Mutex::new(()),
-            spill,
+            runs: Runs::new(directory, spawner),
             columns: Mutex::new(Cache::new(scaled(COLUMN_CACHE_BYTES))),
         }
     }
 
-    pub fn clear(&self) {
+    pub fn clear(&self) -> Result<(), Error> {
         lock(&self.parts).clear();
         lock(&self.histories).clear();
         lock(&self.deltas).clear();
         lock(&self.layouts).clear();
         lock(&self.indexes).clear();
-        lock(&self.hashes).clear();
         lock(&self.columns).clear();
+        self.runs.clear()
     }
 
-    pub fn evict_unused(&self) {
+    pub fn evict_unused(&self, view: &dyn View) -> Result<(), Error> {
         lock(&self.parts).evict_unused(UNSEALED_PASSES);
         lock(&self.histories).evict_unused(FILE_PASSES);
         lock(&self.deltas).evict_unused(UNSEALED_PASSES);
         lock(&self.layouts).evict_unused(UNSEALED_PASSES);
-        lock(&self.hashes).evict_unused(FILE_PASSES);
         // Updates replace files quickly, and a page costs little to decode again.
         lock(&self.indexes).evict_unused(UNSEALED_PASSES);
         lock(&self.columns).evict_unused(UNSEALED_PASSES);
+        self.runs.evict_unused(view)
     }
 }
 
@@ -139,76 +142,39 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// A lookup in one table at one index.
 pub struct Lookup<'a> {
-    pub caches: &'a KeyCaches,
+    pub caches: &'a Arc<KeyCaches>,
     pub sources: &'a Sources,
     pub stores: &'a QueryStores,
     pub stats: &'a QueryStats,
     pub dataset: &'a DatasetAt,
     /// The positions of the columns to return, without repeats.
     pub columns: &'a [usize],
-    /// Whether it may read files, or much of the log.
+    /// Whether it may read data files, or much of the log.
     pub may_block: bool,
-}
-
-/// The rows that a lookup has found so far, one in each batch.
-#[derive(Default)]
-struct Found {
-    rows: Vec<RecordBatch>,
-    bytes: u64,
-    /// The estimated size of the key indexes that it has used.
-    index_bytes: usize,
-    /// Those indexes, by file, row group and first row.
-    indexes: BTreeSet<(FileId, usize, usize)>,
-    /// The rows for which it has built hash indexes.
-    indexed_rows: usize,
-}
-
-impl Found {
-    fn push(&mut self, row: RecordBatch) -> Result<(), Miss> {
-        self.bytes += slice_bytes(&row);
-        self.rows.push(row);
-        if self.rows.len() <= ROWS_MAX && self.bytes <= BYTES_MAX {
-            Ok(())
-        } else {
-            Err(Miss::NeedsScan)
-        }
-    }
 }
 
 impl Lookup<'_> {
     /// Returns the visible rows of distinct encoded keys, one in each batch.
     pub async fn rows(&self, keys: &[Vec<u8>]) -> Result<Vec<RecordBatch>, Miss> {
-        let parts = self.parts()?;
-        let histories = self.histories(&parts, keys)?;
-        let (mut found, mut files_read) = (Found::default(), 0);
-        for file in &parts.files {
-            let mut is_read = false;
-            for (key, history) in keys.iter().zip(&histories) {
-                if file.may_have(key, history.deleted_at) {
-                    is_read = true;
-                    self.read_file(file, parts.rows, (key, history.deleted_at), &mut found).await?;
-                }
-            }
-            files_read += usize::from(is_read);
+        let probe = Probe::of_keys(&self.dataset.schema, keys).ok_or(Miss::NeedsScan)?;
+        let batches = self.probe(&probe).await?;
+        if batches.iter().all(|it| it.num_rows() == 1) {
+            return Ok(batches);
         }
-        for (delta, row) in histories.iter().flat_map(|history| &history.rows) {
-            self.read_log(*delta, *row, &mut found)?;
-        }
-        self.stats.note_files(files_read, parts.files.len() - files_read);
-        Ok(found.rows)
+        Ok(batches.iter().flat_map(|it| (0..it.num_rows()).map(|row| it.slice(row, 1))).collect())
     }
 
     fn allow_blocking(&self) -> Result<(), Miss> {
         if self.may_block { Ok(()) } else { Err(Miss::WouldBlock) }
     }
 
-    /// Adds a row of a delta, unless a file has taken the delta's place.
-    fn read_log(&self, index: LogIndex, mut row: usize, found: &mut Found) -> Result<(), Miss> {
+    /// Returns a row of a delta, unless a file has taken the delta's place.
+    fn read_log(&self, index: LogIndex, mut row: usize) -> Result<Option<RecordBatch>, Miss> {
         let (dataset, view) = (self.dataset, &self.sources.view);
         let key = Key::delta(dataset.key(), index);
         let delta: Option<DeltaRecord> =
             dataset.guard(view, |view| Ok(record_at(view, Table::Delta, &key, dataset.at)?))?;
-        let Some(delta) = delta else { return Ok(()) };
+        let Some(delta) = delta else { return Ok(None) };
         if delta.entries.is_empty() {
             return Err(Miss::NeedsScan);
         }
@@ -226,7 +192,7 @@ impl Lookup<'_> {
         let (schema, batches) = decoded.as_ref();
         for batch in batches {
             if row < batch.num_rows() {
-                return found.push(self.as_result(&batch.slice(row, 1), schema)?);
+                return self.as_result(&batch.slice(row, 1), schema).map(Some);
             }
             row -= batch.num_rows();
         }
@@ -242,21 +208,21 @@ impl Lookup<'_> {
         Ok((schema, batches))
     }
 
-    /// Returns a copy of the wanted columns of a row that was written under `schema`. A slice would
+    /// Returns a copy of the wanted columns of rows that were written under `schema`. A slice would
     /// keep its whole page in memory.
-    fn as_result(&self, row: &RecordBatch, schema: &Schema) -> Result<RecordBatch, Miss> {
+    fn as_result(&self, rows: &RecordBatch, schema: &Schema) -> Result<RecordBatch, Miss> {
         let fields = self.columns.iter().map(|at| self.dataset.schema.fields[*at].clone());
         let wanted = Schema { fields: fields.collect(), key_columns: Vec::new() };
-        let row = adapt(row, schema, &wanted)?;
-        let first = arrow::array::UInt32Array::from(vec![0]);
-        let copy = |column| arrow::compute::take(column, &first, None);
-        let columns = row.columns()[..self.columns.len()].iter().map(|it| copy(it.as_ref()));
+        let rows = adapt(rows, schema, &wanted)?;
+        let all = arrow::array::UInt32Array::from_iter_values(0..u32::try_from(rows.num_rows())?);
+        let copy = |column| arrow::compute::take(column, &all, None);
+        let columns = rows.columns()[..self.columns.len()].iter().map(|it| copy(it.as_ref()));
         let schema = Arc::new(self.dataset.arrow.project(self.columns)?);
         Ok(RecordBatch::try_new(schema, columns.collect::<Result<_, _>>()?)?)
     }
 }
 
-/// Encodes values of one key column. A key is the concatenation of its columns' encodings.
+/// Encodes values of one key column, in the form in which they would be stored. A key is the concatenation of its columns' encodings.
 pub(crate) fn encode_column(field: &Field, values: ArrayRef) -> Result<Vec<Vec<u8>>, Miss> {
     let schema = Schema { fields: vec![field.clone()], key_columns: vec![field.name.clone()] };
     let (batch, mut encoded) = (RecordBatch::try_from_iter([(&field.name, values)])?, Vec::new());

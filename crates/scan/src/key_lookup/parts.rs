@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use alluvium_materialize::KeyBounds;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{FieldId, LogIndex};
 
-use super::{Bounds, ENTRY_BYTES, Lookup, Miss, lock};
+use super::probe::KeyRange;
+use super::{ENTRY_BYTES, Lookup, Miss, lock};
 
 /// The most files whose records a lookup reads on a client's thread.
 const INLINE_FILES_MAX: usize = 64;
@@ -15,10 +17,8 @@ const BOUNDS_BYTES: usize = 64;
 
 pub(super) struct Parts {
     at: LogIndex,
-    first_key: FieldId,
+    first_key: Option<FieldId>,
     pub(super) files: Vec<Arc<LiveFile>>,
-    /// Of all files, with the deleted ones.
-    pub(super) rows: usize,
     /// No delta is at or below this index.
     pub(super) deltas_after: LogIndex,
     /// No tombstone at or below this index hides a row.
@@ -28,26 +28,23 @@ pub(super) struct Parts {
 pub(super) struct LiveFile {
     /// Without block hashes.
     pub(super) record: Arc<FileRecord>,
-    rows: u64,
+    pub(super) rows: u64,
     /// No tombstone at or below this index hides one of its rows.
     pub(super) visible_after: LogIndex,
     /// A tombstone above this index hides all its rows that have the key.
-    hidden_after: LogIndex,
-    bounds: Option<Bounds>,
+    pub(super) hidden_after: LogIndex,
+    /// The bounds of the table's key in it.
+    pub(super) keys: KeyRange,
 }
 
 impl LiveFile {
-    fn new(record: Arc<FileRecord>, first_key: FieldId) -> Option<Self> {
+    fn new(record: Arc<FileRecord>, first_key: Option<FieldId>) -> Option<Self> {
         let attested = record.attested().filter(|_| record.is_live())?;
         let visible_after = record.folded_to.max(attested.first_index);
         let hidden_after = record.folded_to.max(attested.last_index);
-        let bounds = Bounds::of(attested, first_key);
-        Some(Self { rows: attested.rows, record, visible_after, hidden_after, bounds })
-    }
-
-    /// Returns whether it may have a visible row of a key whose last tombstone is `deleted_at`.
-    pub(super) fn may_have(&self, key: &[u8], deleted_at: LogIndex) -> bool {
-        deleted_at <= self.hidden_after && self.bounds.as_ref().is_none_or(|it| it.may_have(key))
+        let bounds = first_key.and_then(|it| KeyBounds::of(attested, it));
+        let keys = bounds.map_or_else(|| KeyRange::of_prefix(&[]), KeyRange::of_bounds);
+        Some(Self { rows: attested.rows, record, visible_after, hidden_after, keys })
     }
 }
 
@@ -65,7 +62,7 @@ impl Lookup<'_> {
             let first_delta = catalog::first_delta(view, dataset, &list.planned(), at)?;
             Ok((list, first_delta))
         })?;
-        let first_key = self.dataset.schema.key_fields().first().ok_or(Miss::NeedsScan)?.id;
+        let first_key = self.dataset.schema.key_fields().first().map(|it| it.id);
         let known =
             cached.as_ref().filter(|it| it.first_key == first_key).map_or(&[][..], |it| &it.files);
         let mut known = known.iter().peekable();
@@ -82,9 +79,7 @@ impl Lookup<'_> {
         let tombstones_after =
             files.iter().map(|file| file.visible_after).fold(first_delta.min(at), LogIndex::min);
         let bytes = ENTRY_BYTES + files.len() * (size_of::<LiveFile>() + BOUNDS_BYTES);
-        let rows = files.iter().map(|it| it.rows);
-        let rows = usize::try_from(rows.sum::<u64>())?;
-        let parts = Arc::new(Parts { at, first_key, files, rows, deltas_after, tombstones_after });
+        let parts = Arc::new(Parts { at, first_key, files, deltas_after, tombstones_after });
         if cached.is_none_or(|cached| cached.at < at) {
             lock(&self.caches.parts).put(dataset, Arc::clone(&parts), bytes);
         }

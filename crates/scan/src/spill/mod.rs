@@ -58,7 +58,7 @@ impl SpillDirectory {
         Self(Arc::new(path))
     }
 
-    pub(crate) fn check_space(&self, bytes: usize) -> Result<(), Error> {
+    fn check_space(&self, bytes: usize) -> Result<(), Error> {
         fs::create_dir_all(self.0.as_ref()).map_err(failed)?;
         if durable::bytes_free(&self.0).map_err(failed)? < RESERVE_BYTES + bytes as u64 {
             return Err(failed(io::ErrorKind::StorageFull.into()));
@@ -110,6 +110,6 @@ impl Drop for SpillFile {
     }
 }
 
-fn failed(source: io::Error) -> Error {
+pub(crate) fn failed(source: io::Error) -> Error {
     Error::Spill { source: Arc::new(source) }
 }

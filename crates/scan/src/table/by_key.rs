@@ -1,9 +1,10 @@
-//! A scan whose filters name its keys: it is replaced by a lookup, made while it is planned.
+//! A scan that the ordered index serves: it is replaced by a lookup, made while it is planned.
 
 use std::fmt;
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::compute::concat_batches;
 use datafusion::common::ScalarValue;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::TaskContext;
@@ -13,6 +14,7 @@ use futures::{StreamExt as _, stream};
 use super::DatasetTable;
 use super::lookup::values_of;
 use super::search_exec::{Batches, Plan, Search, SearchExec};
+use crate::key_lookup::probe::Probe;
 use crate::key_lookup::{KEYS_MAX, encode_column};
 use crate::snapshot::DatasetAt;
 
@@ -39,7 +41,7 @@ pub(super) fn keys_of(dataset: &DatasetAt, filters: &[Expr]) -> Option<Vec<Vec<u
 #[derive(Debug, Clone)]
 pub(super) struct KeyRows {
     dataset: Arc<DatasetAt>,
-    keys: usize,
+    probe: Arc<Probe>,
     /// The positions in the table of the columns of `rows`.
     columns: Vec<usize>,
     rows: Vec<RecordBatch>,
@@ -49,7 +51,7 @@ impl KeyRows {
     /// Looks up the projected columns, and the key columns for a transaction's own deletes.
     pub(super) async fn find(
         table: &DatasetTable,
-        keys: &[Vec<u8>],
+        probe: Probe,
         projection: &[usize],
     ) -> Option<Self> {
         let dataset = Arc::clone(&table.dataset);
@@ -57,8 +59,15 @@ impl KeyRows {
         columns.extend(table.key_columns().iter().filter_map(|it| dataset.arrow.index_of(it).ok()));
         columns.sort();
         columns.dedup();
-        let rows = table.scope.key_lookup(&dataset, &columns)?.rows(keys).await.ok()?;
-        Some(Self { dataset, keys: keys.len(), columns, rows })
+        if columns.is_empty() {
+            // A batch needs a column.
+            columns.push(dataset.arrow.index_of(&probe.index.fields()[0].name).ok()?);
+        }
+        let mut rows = table.scope.key_lookup(&dataset, &columns)?.probe(&probe).await.ok()?;
+        if let [first, _, ..] = &rows[..] {
+            rows = vec![concat_batches(first.schema_ref(), &rows).ok()?];
+        }
+        Some(Self { dataset, probe: Arc::new(probe), columns, rows })
     }
 
     pub(super) fn plan(&self, projection: &[usize]) -> PlanResult<Plan> {
@@ -76,13 +85,25 @@ impl KeyRows {
 
 impl fmt::Display for KeyRows {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "dataset={}, index={}, keys={}", self.dataset.name(), self.dataset.at, self.keys)
+        let Probe { index, ranges, has_whole_keys, limit } = self.probe.as_ref();
+        write!(f, "dataset={}, index={}, ", self.dataset.name(), self.dataset.at)?;
+        if *has_whole_keys {
+            return write!(f, "keys={}", ranges.len());
+        }
+        let columns = Vec::from_iter(index.fields().iter().map(|it| it.name.as_str()));
+        write!(f, "columns=[{}], ranges={}", columns.join(", "), ranges.len())?;
+        let end = |is_descending| if is_descending { "last" } else { "first" };
+        limit.map_or(Ok(()), |it| write!(f, ", {}={}", end(it.is_descending), it.rows))
     }
 }
 
 impl Search for KeyRows {
     fn name(&self) -> &'static str {
         "KeyLookupExec"
+    }
+
+    fn rows(&self) -> Option<usize> {
+        Some(self.rows.iter().map(RecordBatch::num_rows).sum())
     }
 
     fn run(self: Arc<Self>, _inputs: Vec<Plan>, _context: Arc<TaskContext>) -> Batches {

@@ -85,7 +85,7 @@ fn literal(expr: &Expr, column: &Field) -> Option<ScalarValue> {
 }
 
 /// Reads a filter as `column operator literal`.
-fn comparison(filter: &Expr, column: &Field) -> Option<(Operator, ScalarValue)> {
+pub(super) fn comparison(filter: &Expr, column: &Field) -> Option<(Operator, ScalarValue)> {
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = filter else { return None };
     match (is_column(left, column), is_column(right, column)) {
         (true, false) => Some((*op, literal(right, column)?)),

@@ -32,6 +32,7 @@ use alluvium_state_machine::catalog::{self, FileList};
 use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::Incarnation;
 
+use crate::key_lookup::probe::Probe;
 use crate::scope::QueryScope;
 use crate::snapshot::not_hidden::NotHidden;
 use crate::snapshot::uncommitted::{ChangedRows, Part};
@@ -46,6 +47,7 @@ pub mod local_files;
 mod log_rows;
 mod lookup;
 mod parquet;
+mod probes;
 
 pub mod search_exec;
 pub mod shares;
@@ -55,6 +57,7 @@ pub mod whole_file;
 
 pub use log_rows::{LogScan, written_rows};
 pub use parquet::FileScan;
+pub use probes::FirstRows;
 
 /// A dataset at an index.
 #[derive(Debug, Clone)]
@@ -63,6 +66,8 @@ pub struct DatasetTable {
     scope: Arc<QueryScope>,
     /// With it, the scan leaves out the indexed rows that the search cannot return.
     search: Option<Arc<IndexSearch>>,
+    /// With it, the scan may leave out the later rows.
+    first_rows: Option<FirstRows>,
     /// With them, it reads nothing else.
     key_rows: Option<KeyRows>,
     /// The table's schema, in which some text columns may be string views.
@@ -89,6 +94,7 @@ impl DatasetTable {
             dataset,
             scope,
             search: None,
+            first_rows: None,
             key_rows: None,
             schema,
             reference,
@@ -145,6 +151,12 @@ impl DatasetTable {
     /// Returns the table with a scan that uses an index, unless the session forbids that.
     pub fn searching(&self, search: IndexSearch) -> Option<Self> {
         self.scope.allows_indexes().then(|| Self { search: Some(Arc::new(search)), ..self.clone() })
+    }
+
+    /// Returns the table with a scan of which only the first rows are needed.
+    #[must_use]
+    pub fn with_first_rows(&self, first: FirstRows) -> Self {
+        Self { first_rows: Some(first), ..self.clone() }
     }
 
     /// Returns the table with the text columns among `names` as string views, if there is one. The
@@ -280,18 +292,41 @@ impl DatasetTable {
         self.scope.pending.of(self.dataset.key()).filter(|_| self.dataset.at == self.scope.at)
     }
 
-    /// Returns the table with the rows of the keys that the filters name, if a lookup finds them.
-    async fn with_key_rows(&self, filters: &[Expr], projection: &[usize]) -> Option<Self> {
-        let keys = match self.scope.pending.part_of(self.dataset.key()) {
+    /// Returns the table with the rows that the query needs, if a lookup finds them.
+    async fn with_key_rows(
+        &self,
+        state: &dyn Session,
+        filters: &[Expr],
+        projection: &[usize],
+    ) -> Option<Self> {
+        let part = self.scope.pending.part_of(self.dataset.key());
+        let keys = match part {
             Some(Part::Keys(keys)) => keys.clone(),
             Some(Part::File(_) | Part::Unsealed | Part::Uncommitted) => None,
             None => by_key::keys_of(&self.dataset, filters).filter(|_| self.search.is_none()),
         };
         self.scope.stats.note_scan(self.reference, keys.clone());
-        let keys = keys.filter(|_| self.dataset.key().incarnation != Incarnation::UNMADE)?;
-        // A lookup reads all files of the snapshot.
-        let keys = Some(keys).filter(|_| !self.changes().is_some_and(ChangedRows::loses_files))?;
-        Some(Self { key_rows: Some(KeyRows::find(self, &keys, projection).await?), ..self.clone() })
+        // A lookup reads all files and unsealed rows of the snapshot.
+        if self.is_uncommitted()
+            || self.changes().is_some_and(|it| it.loses_files() || it.loses_unsealed)
+        {
+            return None;
+        }
+        // A probe can miss on one node, and all nodes must get the same plan.
+        let is_divisible = state.config().get_extension::<shares::Divisible>().is_some();
+        let probe = match keys {
+            Some(keys) => Probe::of_keys(&self.dataset.schema, &keys)?,
+            None if part.is_some() || self.search.is_some() || is_divisible => return None,
+            None => self.probe(filters)?,
+        };
+        Some(Self { key_rows: Some(KeyRows::find(self, probe, projection).await?), ..self.clone() })
+    }
+
+    fn probe(&self, filters: &[Expr]) -> Option<Probe> {
+        // A key that the transaction has deleted can have any number of rows.
+        let first = self.first_rows.as_ref();
+        let first = first.filter(|_| self.changes().is_none_or(|it| it.hidden.is_empty()));
+        probes::choose(&self.dataset, self.scope.sources.view.as_ref(), filters, first).ok()?
     }
 
     /// Returns the rows of the log at the index, with what a transaction changed laid over them.
@@ -382,7 +417,8 @@ impl DatasetTable {
         let predicate = conjunction(filters.iter().cloned())
             .map(|filter| state.create_physical_expr(filter, &schema))
             .transpose()?;
-        let by_lookup = match (self.with_key_rows(filters, &projection).await, &self.search) {
+        let by_lookup = match (self.with_key_rows(state, filters, &projection).await, &self.search)
+        {
             (None, None) => {
                 lookup::choose(self, filters)?.and_then(|search| self.searching(search))
             }

@@ -181,7 +181,7 @@ def lookups(db):
     docs = indexed_docs(db, "btree (grp)", "btree (body)", "btree (id)")
     docs.delete(db, [7, 57, 300])
     docs.append(db, 60)
-    assert "method=btree" in plan(db, "SELECT body FROM docs WHERE grp = 7")
+    assert "columns=[grp, id]" in plan(db, "SELECT body FROM docs WHERE grp = 7")
     for condition in [
         "grp = 7",
         "id = 57",
@@ -215,7 +215,11 @@ def uuid_lookups(db):
         assert column(db, "SELECT coverage FROM system.indexes WHERE name = 'by_id'") == [1.0]
         (key,) = column(db, "SELECT id FROM tokens WHERE n = 7")
         query = f"SELECT n FROM tokens WHERE id = '{str(key).upper()}'"
-        assert "method=btree" in plan(db, query) and column(db, query) == [7]
+        assert "columns=[id]" in plan(db, query) and column(db, query) == [7]
+        # More rows than a lookup returns are found through the segments.
+        db.execute(f"INSERT INTO tokens SELECT '{key}', 7 FROM generate_series(1, 1100)")
+        optimize(HTTP, "tokens")
+        assert "method=btree" in plan(db, query) and column(db, query) == [7] * 1101
         db.execute("DROP TABLE tokens")
 
 

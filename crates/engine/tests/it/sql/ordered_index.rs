@@ -1,0 +1,169 @@
+//! Compares the queries that the ordered index serves with their scans, and checks its runs on disk.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use alluvium_engine::{Caller, Node, SqlOptions, TombstoneKeys};
+use alluvium_stdx::Prng;
+use alluvium_types::LogIndex;
+use arrow::util::pretty::pretty_format_batches;
+
+use super::{numbers, open, run};
+
+/// `$s` is a stream, `$v` a version, `$n` a value of `n`, and `$m` one of `mail`.
+const QUERIES: [&str; 16] = [
+    "SELECT * FROM t WHERE s = $s ORDER BY v, n, mail",
+    "SELECT count(*) FROM t WHERE s = $s AND v > $v",
+    "SELECT max(v) FROM t WHERE s = $s",
+    "SELECT min(v) FROM t WHERE s IN ($s, 'a') AND v >= $v",
+    "SELECT max(s) FROM t",
+    "SELECT s, v FROM t WHERE s > $s ORDER BY s, v LIMIT 7",
+    "SELECT s, v FROM t WHERE s <= $s ORDER BY s DESC, v DESC LIMIT 5 OFFSET 2",
+    "SELECT v FROM t x WHERE s = $s AND v < 9 ORDER BY x.v DESC LIMIT 2",
+    "SELECT s, v FROM t WHERE s = $s AND n > 3 ORDER BY v, s LIMIT 1",
+    "SELECT * FROM t WHERE n = $n ORDER BY s, v, mail",
+    "SELECT s, v FROM t WHERE n = $n ORDER BY s, v LIMIT 3",
+    "SELECT n FROM t WHERE n BETWEEN $n AND $n + 2 ORDER BY n",
+    "SELECT n FROM t WHERE n < $n ORDER BY n DESC LIMIT 4",
+    "SELECT max(n) FROM t",
+    "SELECT s, v, list FROM t WHERE mail = $m",
+    "SELECT mail FROM t WHERE n = $n AND mail > '5' ORDER BY mail LIMIT 2",
+];
+
+async fn text(node: &Node, sql: &str, options: SqlOptions) -> String {
+    let mut rows = node.sql(sql, options).await.expect(sql).collect().await.expect(sql);
+    rows.retain(|batch| 0 < batch.num_rows());
+    pretty_format_batches(&rows).expect("prints").to_string()
+}
+
+async fn check_like_a_scan(node: &Node, sql: &str, as_of: Option<LogIndex>) {
+    let off = BTreeMap::from([("enable_indexscan".to_owned(), "off".to_owned())]);
+    let options = SqlOptions { as_of, ..SqlOptions::default() };
+    let scanning = SqlOptions { settings: Some(Arc::new(off)), ..options.clone() };
+    assert_eq!(text(node, sql, options).await, text(node, sql, scanning).await, "{sql}, {as_of:?}");
+}
+
+async fn check_looked_up(node: &Node, sql: &str) {
+    let plan = text(node, &format!("EXPLAIN {sql}"), SqlOptions::default()).await;
+    assert!(plan.contains("KeyLookupExec"), "{sql}: {plan}");
+}
+
+fn filled(sql: &str, streams: u64, prng: &mut Prng) -> String {
+    sql.replace("$s", &format!("md5('{}')", prng.below(streams)))
+        .replace("$v", &prng.below(4).to_string())
+        .replace("$n", &prng.below(streams).to_string())
+        .replace("$m", &format!("md5('{}')", prng.below(4 * streams)))
+}
+
+/// Creates `t` with a data file in which no index has its order.
+async fn create(node: &Node, streams: u64) {
+    let columns = "s text, v int, n int, mail text UNIQUE, list int[], PRIMARY KEY (s, v)";
+    run(node, &format!("CREATE TABLE t ({columns})")).await;
+    let values = format!(
+        "md5((i % {streams})::text), i / {streams}, nullif(i * 7919 % {streams}, 1), md5(i::text), \
+         ARRAY[i] FROM generate_series(0, 4 * {streams} - 1) s(i)"
+    );
+    run(node, &format!("INSERT INTO t SELECT {values}")).await;
+    node.seal(&Caller::named("test"), "t").await.expect("seals");
+}
+
+/// Makes random changes, and compares some queries after each, also at earlier indexes.
+async fn compare_through_changes(streams: u64, steps: usize) {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let (node, caller, mut prng) = (open(&root).await, Caller::named("test"), Prng::from_seed(87));
+    create(&node, streams).await;
+    run(&node, "CREATE INDEX ON t (n)").await;
+    let mut indexes = vec![run(&node, "CREATE INDEX ON t (n, mail)").await.index];
+    for sql in QUERIES {
+        check_looked_up(&node, &filled(sql, 8, &mut prng)).await;
+    }
+    for step in 0..steps {
+        let sql = match (step, prng.below(10)) {
+            (9, _) => "ALTER TABLE t ALTER COLUMN n TYPE bigint".to_owned(),
+            (_, 0 | 1) => format!("INSERT INTO t (s, v, n) VALUES ($s, {}, $n)", 4 + step),
+            (_, 2) => format!("INSERT INTO t (s, v) VALUES ($s || chr(0), {step}), ('z', {step})"),
+            (_, 3 | 4) => "UPDATE t SET n = $n WHERE s = $s AND v >= $v".to_owned(),
+            (_, 5) => "DELETE FROM t WHERE n = $n".to_owned(),
+            (_, 6) => "DELETE FROM t WHERE s = 'z' OR (s = $s AND v <> $v)".to_owned(),
+            (_, choice) => {
+                node.seal(&caller, "t").await.expect("seals");
+                if choice == 9 {
+                    node.compact(&caller, "t").await.expect("compacts");
+                }
+                continue;
+            }
+        };
+        indexes.push(run(&node, &filled(&sql, 8, &mut prng)).await.index);
+        for sql in QUERIES.iter().skip(step % 3).step_by(3) {
+            let past = prng.pick(&indexes[indexes.len().saturating_sub(4)..]).copied();
+            check_like_a_scan(&node, &filled(sql, 8, &mut prng), past).await;
+        }
+    }
+    node.shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ranges_and_limits_equal_a_scan_through_writes_seals_and_compactions() {
+    compare_through_changes(8, 60).await;
+}
+
+fn runs(root: &tempfile::TempDir) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(root.path().join("node/index-runs")).expect("exists");
+    entries.map(|it| it.expect("readable").path()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_survives_a_restart_is_rebuilt_when_corrupt_and_goes_with_an_erasure() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let (node, query) =
+        (open(&root).await, "SELECT v, length(mail) FROM t WHERE s = md5('7') ORDER BY v");
+    let expected = [[0, 32], [1, 32], [2, 32], [3, 32]];
+    create(&node, 10_000).await;
+    assert_eq!(numbers(&node, query).await, expected);
+    let [path] = &runs(&root)[..] else { panic!("{:?}", runs(&root)) };
+    let built = (std::fs::read(path).expect("readable"), std::fs::metadata(path).expect("exists"));
+    node.shutdown().await.expect("stops");
+
+    let node = open(&root).await;
+    check_looked_up(&node, query).await;
+    let modified = std::fs::metadata(path).and_then(|it| it.modified());
+    assert_eq!(modified.ok(), built.1.modified().ok());
+    node.shutdown().await.expect("stops");
+
+    let mut corrupt = built.0.clone();
+    let end = corrupt.len() - 16_384;
+    corrupt[..end].iter_mut().step_by(1_000).for_each(|byte| *byte ^= 1);
+    for bytes in [&corrupt[..], &built.0[..8_192]] {
+        alluvium_stdx::durable::write(path, bytes).expect("writable");
+        let node = open(&root).await;
+        for _scan_then_rebuild in 0..2 {
+            assert_eq!(numbers(&node, query).await, expected);
+        }
+        assert!(std::fs::read(path).is_ok_and(|it| it == built.0));
+        node.shutdown().await.expect("stops");
+    }
+
+    let (node, erased) = (open(&root).await, "8f14e45fceea167a5a36dedd4bea2543");
+    let keys = Vec::from_iter((0..4).map(|it| vec![erased.to_owned(), it.to_string()]));
+    let keys = TombstoneKeys::Texts(keys);
+    let id = node.erase(&Caller::named("test"), "t", keys).await.expect("begins").id;
+    while node.erasure(id).await.expect("exists").state != "complete" {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    // The row that has it as its mail is not erased, so the search is for the stream's keys.
+    let key = [&[0x20], erased.as_bytes(), &[0, 0x10]].concat();
+    let has_erased = |bytes: &[u8]| bytes.windows(key.len()).any(|it| it == key);
+    assert!(has_erased(&built.0));
+    assert!(!runs(&root).iter().any(|it| std::fs::read(it).is_ok_and(|it| has_erased(&it))));
+    assert!(numbers(&node, query).await.is_empty());
+    node.shutdown().await.expect("stops");
+}
+
+mod slow {
+    #[tokio::test(flavor = "multi_thread")]
+    async fn runs_equal_a_scan_through_writes_seals_and_compactions() {
+        super::compare_through_changes(10_000, 40).await;
+    }
+}

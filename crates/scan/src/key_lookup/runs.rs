@@ -1,0 +1,211 @@
+//! Opens the run of a data file, and has a missing one built in a task of its own.
+//!
+//! A lookup waits for runs that are built in a few seconds, because scans would only delay them.
+//! The runs of a larger table are built in the background, and its lookups scan meanwhile.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+
+use futures::FutureExt as _;
+use futures::channel::oneshot;
+use futures::future::Shared;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+
+use alluvium_semantics::error::Error;
+use alluvium_state_machine::View;
+use alluvium_stdx::Spawner;
+
+use super::files::OpenFile;
+use super::probe::Index;
+use super::run::{FORMAT, Run, RunBuilder};
+use super::run_directory::{RunDirectory, name_of};
+use super::{FileKey, Lookup, MIB, Miss, lock};
+use crate::cache::lru::{Cache, FILE_PASSES};
+use crate::stats::QueryStats;
+use crate::stores::QueryStores;
+
+/// Each holds a file descriptor.
+const OPEN_RUNS_MAX: usize = 256;
+/// The rows that are decoded at a time.
+const DECODED_BYTES: usize = 4 * MIB;
+/// What an entry takes beside its values.
+const ENTRY_OVERHEAD_BYTES: usize = 32;
+/// Every so many calls of [`Runs::evict_unused`] list the directory.
+const TRIM_PASSES: usize = 5;
+
+/// Whether lookups wait for a build.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    Awaited,
+    Background,
+}
+
+#[derive(Clone)]
+pub(super) struct Build {
+    pub(super) urgency: Urgency,
+    /// Completes when the build has ended, in any way.
+    pub(super) ended: Shared<oneshot::Receiver<()>>,
+}
+
+pub(super) struct Runs {
+    directory: RunDirectory,
+    spawner: Arc<dyn Spawner>,
+    /// By index.
+    open: Mutex<Cache<(FileKey, u128), Run>>,
+    /// By name.
+    builds: Mutex<BTreeMap<String, Build>>,
+    /// One run of each [`Urgency`] is built at a time, which bounds the memory.
+    turns: [futures::lock::Mutex<()>; 2],
+    passes: AtomicUsize,
+}
+
+impl Runs {
+    pub(super) fn new(directory: PathBuf, spawner: Arc<dyn Spawner>) -> Self {
+        Self {
+            directory: RunDirectory::new(directory),
+            spawner,
+            open: Mutex::new(Cache::new(usize::MAX).of_at_most(OPEN_RUNS_MAX)),
+            builds: Mutex::default(),
+            turns: Default::default(),
+            passes: AtomicUsize::new(0),
+        }
+    }
+
+    pub(super) fn clear(&self) -> Result<(), Error> {
+        let cleared = self.directory.clear();
+        lock(&self.open).clear();
+        cleared
+    }
+
+    pub(super) fn evict_unused(&self, view: &dyn View) -> Result<(), Error> {
+        lock(&self.open).evict_unused(FILE_PASSES);
+        let is_due = self.passes.fetch_add(1, Ordering::Relaxed).is_multiple_of(TRIM_PASSES);
+        if is_due && self.directory.trim(view)? {
+            // An open file keeps its space.
+            lock(&self.open).clear();
+        }
+        Ok(())
+    }
+}
+
+impl OpenFile<'_> {
+    fn run_name(&self, index: &Index) -> Result<String, Miss> {
+        let digest = &self.file.record.attested().ok_or(Miss::NeedsScan)?.digest;
+        let inputs = (FORMAT, arrow::ARROW_VERSION, digest.blake3, index.id, &self.layout.narrow);
+        let inputs = bincode::encode_to_vec(inputs, bincode::config::standard())?;
+        Ok(name_of(self.key.0, self.key.1, xxh3_128(&inputs)))
+    }
+
+    /// Returns `None` if the run has yet to be built.
+    pub(super) fn run(&self, index: &Index) -> Result<Option<Arc<Run>>, Miss> {
+        let (runs, id) = (&self.lookup.caches.runs, (self.key, index.id));
+        if let Some(run) = lock(&runs.open).get(&id) {
+            return Ok(Some(run));
+        }
+        self.lookup.allow_blocking()?;
+        let name = self.run_name(index)?;
+        let Some(file) = runs.directory.open(&name) else { return Ok(None) };
+        let Ok(run) = Run::open(file, xxh3_64(name.as_bytes()), &self.layout).map(Arc::new) else {
+            runs.directory.remove(&name);
+            return Ok(None);
+        };
+        lock(&runs.open).put(id, Arc::clone(&run), 0);
+        Ok(Some(run))
+    }
+
+    /// Deletes a corrupt run, so that the next lookup builds it again.
+    pub(super) fn discard_run(&self, index: &Index, run: &Arc<Run>) {
+        let runs = &self.lookup.caches.runs;
+        self.run_name(index).iter().for_each(|name| runs.directory.remove(name));
+        lock(&runs.open).forget(&(self.key, index.id), run);
+    }
+
+    /// Starts to build the run, unless that has begun.
+    pub(super) fn build_run(&self, index: &Index, urgency: Urgency) -> Result<Build, Miss> {
+        let (lookup, name) = (self.lookup, self.run_name(index)?);
+        let runs = &lookup.caches.runs;
+        if let Some(build) = lock(&runs.builds).get(&name) {
+            return Ok(build.clone());
+        }
+        runs.directory.check_space(self.run_bytes(index))?;
+        let (end, ended) = oneshot::channel();
+        let build = Build { urgency, ended: ended.shared() };
+        let known = lock(&runs.builds).entry(name.clone()).or_insert_with(|| build.clone()).clone();
+        if !known.ended.ptr_eq(&build.ended) {
+            return Ok(known);
+        }
+        let (caches, sources) = (Arc::clone(lookup.caches), lookup.sources.clone());
+        let (dataset, index, epoch) =
+            (lookup.dataset.clone(), index.clone(), runs.directory.epoch());
+        let (file, key, layout) = (Arc::clone(&self.file), self.key, Arc::clone(&self.layout));
+        let task = async move {
+            let _ends = Ends { runs: &caches.runs, name: &name, _end: end };
+            let _turn = caches.runs.turns[urgency as usize].lock().await;
+            let (stores, stats) =
+                (QueryStores::new(Arc::clone(&sources.buckets)), QueryStats::default());
+            let lookup = Lookup {
+                caches: &caches,
+                sources: &sources,
+                stores: &stores,
+                stats: &stats,
+                dataset: &dataset,
+                columns: &[],
+                may_block: true,
+            };
+            let file = OpenFile { lookup: &lookup, file, key, layout };
+            caches.runs.directory.finish(&name, file.write_run(&index, &name, epoch).await);
+        };
+        runs.spawner.task("index run", task.boxed());
+        Ok(build)
+    }
+
+    /// Returns the columns that a run is built from, ascending.
+    fn run_columns(&self, index: &Index) -> Vec<usize> {
+        let mut columns = index.columns_in(&self.layout.schema);
+        columns.extend(self.layout.narrow.iter().chain([&self.layout.schema.fields.len()]));
+        columns.sort_unstable();
+        columns.dedup();
+        columns
+    }
+
+    fn run_bytes(&self, index: &Index) -> u64 {
+        let columns = [index.columns_in(&self.layout.schema), self.layout.narrow.clone()].concat();
+        let groups = self.layout.groups.iter();
+        groups.map(|it| (it.rows * (it.bytes_of(&columns) + ENTRY_OVERHEAD_BYTES)) as u64).sum()
+    }
+
+    /// It has no read lease, so it fills no cache, and stops once an erasure has cleared them.
+    async fn write_run(&self, index: &Index, name: &str, epoch: u64) -> Result<(), Miss> {
+        let (directory, columns) = (&self.lookup.caches.runs.directory, self.run_columns(index));
+        directory.check_space(self.run_bytes(index))?;
+        let mut builder = RunBuilder::new(&self.layout, directory.path().to_owned())?;
+        for (number, group) in self.layout.groups.iter().enumerate() {
+            let step = DECODED_BYTES.div_ceil(group.bytes_of(&columns));
+            for first in (0..group.rows).step_by(step) {
+                if directory.epoch() != epoch {
+                    return Err(Miss::NeedsScan);
+                }
+                let rows = first..group.rows.min(first + step);
+                let rows = self.decode(number, &columns, rows).boxed().await?;
+                builder.add(&rows, &self.layout, index)?;
+                tokio::task::yield_now().await;
+            }
+        }
+        builder.write(directory.create(name, epoch)?, xxh3_64(name.as_bytes())).await
+    }
+}
+
+/// Unlists a build and wakes those who wait for it, also if its task is dropped.
+struct Ends<'a> {
+    runs: &'a Runs,
+    name: &'a str,
+    _end: oneshot::Sender<()>,
+}
+
+impl Drop for Ends<'_> {
+    fn drop(&mut self) {
+        lock(&self.runs.builds).remove(self.name);
+    }
+}

@@ -1,0 +1,277 @@
+//! Merges the pages, the runs and the unsealed rows that a probe reaches, and applies tombstones.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use futures::FutureExt as _;
+
+use alluvium_rows::slice_bytes;
+use alluvium_types::LogIndex;
+
+use super::files::{FileRow, OpenFile};
+use super::history::HistoryAt;
+use super::parts::Parts;
+use super::probe::{KeyRange, Probe};
+use super::run::{Entry, Run};
+use super::runs::Urgency;
+use super::{BYTES_MAX, EXAMINED_MAX, Lookup, Miss, ROWS_MAX};
+
+/// The most rows of runs that one lookup waits for.
+const AWAITED_ROWS_MAX: u64 = 4 << 20;
+
+/// Where a visible row is.
+enum Place {
+    /// By the number of the file among the table's.
+    File(usize, FileRow),
+    /// By the delta and the row in it.
+    Log((LogIndex, usize), RecordBatch),
+}
+
+/// The rows of one range.
+struct Hits<'a> {
+    probe: &'a Probe,
+    /// It shrinks once enough rows are known.
+    range: KeyRange,
+    all: Vec<(Vec<u8>, Place)>,
+    bytes: u64,
+}
+
+impl Hits<'_> {
+    fn push(&mut self, key: Vec<u8>, place: Place) -> Result<(), Miss> {
+        self.bytes += key.len() as u64
+            + match &place {
+                Place::File(_, row) => row.values.len() as u64,
+                Place::Log(_, row) => slice_bytes(row),
+            };
+        self.all.push((key, place));
+        let fits = self.probe.limit.is_some() || self.all.len() <= ROWS_MAX;
+        if fits && self.bytes <= BYTES_MAX { Ok(()) } else { Err(Miss::NeedsScan) }
+    }
+
+    /// Keeps the first rows, and excludes the keys that cannot precede them.
+    fn narrow(&mut self) {
+        let Some(limit) = self.probe.limit.filter(|it| it.rows <= self.all.len()) else { return };
+        match limit.is_descending {
+            true => self.all.sort_by(|one, other| other.0.cmp(&one.0)),
+            false => self.all.sort_by(|one, other| one.0.cmp(&other.0)),
+        }
+        self.all.truncate(limit.rows);
+        let Some((last, _)) = self.all.last() else { return };
+        match limit.is_descending {
+            true => self.range.start = KeyRange::of_prefix(last).end,
+            false => self.range.end.clone_from(last),
+        }
+    }
+}
+
+struct Search<'a> {
+    lookup: &'a Lookup<'a>,
+    probe: &'a Probe,
+    parts: &'a Parts,
+    history: HistoryAt<'a>,
+    /// The files that were read, by their numbers, with their runs.
+    files: BTreeMap<usize, (OpenFile<'a>, Option<Arc<Run>>)>,
+    /// The rows of files that were checked against the tombstones.
+    examined: usize,
+    awaited_rows: u64,
+}
+
+impl Lookup<'_> {
+    /// Returns the visible rows that a probe selects, in the order of a scan.
+    pub async fn probe(&self, probe: &Probe) -> Result<Vec<RecordBatch>, Miss> {
+        let parts = self.parts()?;
+        let history = self.history(&parts, &probe.index)?;
+        let files = BTreeMap::new();
+        let mut search = Search {
+            lookup: self,
+            probe,
+            parts: &parts,
+            history,
+            files,
+            examined: 0,
+            awaited_rows: 0,
+        };
+        let (mut places, mut bytes) = (Vec::new(), 0);
+        for range in probe.ranges.iter().filter(|it| !it.is_empty()) {
+            let mut hits = Hits { probe, range: range.clone(), all: Vec::new(), bytes };
+            search.add_files(&mut hits).await?;
+            search.add_unsealed(&mut hits)?;
+            bytes = hits.bytes;
+            places.extend(hits.all.into_iter().map(|it| it.1));
+            if ROWS_MAX < places.len() {
+                return Err(Miss::NeedsScan);
+            }
+        }
+        let rows = search.read(places).await?;
+        self.stats.note_files(search.files.len(), parts.files.len() - search.files.len());
+        Ok(rows)
+    }
+}
+
+impl Search<'_> {
+    async fn add_files(&mut self, hits: &mut Hits<'_>) -> Result<(), Miss> {
+        let (probe, parts) = (self.probe, self.parts);
+        let deleted_at = match probe.has_whole_keys {
+            true => self.history.deleted_at(&hits.range.start)?,
+            false => LogIndex(0),
+        };
+        // The bounds of a file are those of the table's key.
+        let may_have = |number: &usize, range: &KeyRange| {
+            let file = &parts.files[*number];
+            deleted_at <= file.hidden_after
+                && !range.is_empty()
+                && (!probe.index.is_primary() || file.keys.overlaps(range))
+        };
+        let mut files =
+            Vec::from_iter((0..parts.files.len()).filter(|it| may_have(it, &hits.range)));
+        probe.sort(&mut files, |number| &parts.files[*number].keys);
+        for number in files {
+            if !may_have(&number, &hits.range) {
+                continue;
+            }
+            if !self.files.contains_key(&number) {
+                let file = self.lookup.open(&parts.files[number], &probe.index).await?;
+                let run = match file.layout.pages {
+                    Some(_) => None,
+                    None if let Some(run) = file.run(&probe.index)? => Some(run),
+                    None => Some(self.built_run(&file).boxed().await?),
+                };
+                self.files.insert(number, (file, run));
+            }
+            self.examined += match &self.files[&number] {
+                (file, Some(run)) => self.add_run(number, file, run, hits)?,
+                (file, None) => self.add_pages(number, file, hits).await?,
+            };
+        }
+        Ok(())
+    }
+
+    async fn built_run(&mut self, file: &OpenFile<'_>) -> Result<Arc<Run>, Miss> {
+        let index = &self.probe.index;
+        self.awaited_rows += file.file.rows;
+        if AWAITED_ROWS_MAX < self.awaited_rows {
+            for file in &self.parts.files {
+                let file = self.lookup.open(file, index).await?;
+                if file.layout.pages.is_none() && file.run(index)?.is_none() {
+                    file.build_run(index, Urgency::Background)?;
+                }
+            }
+            return Err(Miss::NeedsScan);
+        }
+        let build = file.build_run(index, Urgency::Awaited)?;
+        if build.urgency == Urgency::Awaited {
+            // Nothing is sent: the sender is dropped.
+            build.ended.await.unwrap_or_default();
+        }
+        file.run(index)?.ok_or(Miss::NeedsScan)
+    }
+
+    /// Returns the number of rows that it has examined.
+    fn add_run(
+        &self,
+        number: usize,
+        file: &OpenFile<'_>,
+        run: &Arc<Run>,
+        hits: &mut Hits<'_>,
+    ) -> Result<usize, Miss> {
+        let (range, mut examined, mut found) = (hits.range.clone(), 0, 0);
+        let mut add = |entry: &Entry<'_>| {
+            examined += 1;
+            let deleted_at = self.deleted_at(&entry.key[entry.key_start..], examined)?;
+            if deleted_at <= file.file.visible_after.max(entry.written_at) {
+                let row = FileRow { position: entry.position, values: entry.values.into() };
+                hits.push(entry.key.to_vec(), Place::File(number, row))?;
+                found += 1;
+            }
+            Ok(found < self.probe.rows_max())
+        };
+        let mut outcome: Result<bool, Miss> = Ok(true);
+        run.visit(&range, self.probe.is_descending(), |entry| {
+            outcome = add(entry);
+            outcome == Ok(true)
+        })
+        .inspect_err(|_| file.discard_run(&self.probe.index, run))?;
+        hits.narrow();
+        outcome.map(|_| examined)
+    }
+
+    /// Returns the number of rows that it has examined.
+    async fn add_pages(
+        &self,
+        number: usize,
+        file: &OpenFile<'_>,
+        hits: &mut Hits<'_>,
+    ) -> Result<usize, Miss> {
+        let pages = file.layout.pages.as_ref().ok_or(Miss::NeedsScan)?;
+        let (mut pages, mut examined) = (Vec::from_iter(pages.within(&hits.range)), 0);
+        self.probe.sort(&mut pages, |page| &page.keys);
+        for page in pages {
+            if hits.range.is_empty() || !page.keys.overlaps(&hits.range) {
+                continue;
+            }
+            let keys = file.key_index(page, &self.probe.index).await?;
+            let (mut ranks, mut found) = (keys.within(&hits.range), 0);
+            let is_descending = self.probe.is_descending();
+            while found < self.probe.rows_max()
+                && let Some(rank) = if is_descending { ranks.next_back() } else { ranks.next() }
+            {
+                examined += 1;
+                let ((key, key_start), position) =
+                    (keys.key(rank), page.rows.start + keys.row(rank));
+                if file.is_visible(position, self.deleted_at(&key[key_start..], examined)?).await? {
+                    hits.push(
+                        key,
+                        Place::File(number, FileRow { position, values: Box::default() }),
+                    )?;
+                    found += 1;
+                }
+            }
+            hits.narrow();
+        }
+        Ok(examined)
+    }
+
+    fn deleted_at(&self, key: &[u8], examined: usize) -> Result<LogIndex, Miss> {
+        match self.examined + examined <= EXAMINED_MAX {
+            true => self.history.deleted_at(key),
+            false => Err(Miss::NeedsScan),
+        }
+    }
+
+    /// It comes after the files: the history still has the keys of the last seal, and a narrow range
+    /// skips most of them.
+    fn add_unsealed(&self, hits: &mut Hits<'_>) -> Result<(), Miss> {
+        for fact in self.history.rows_in(&hits.range, self.probe)? {
+            match self.lookup.read_log(fact.index, fact.row)? {
+                Some(row) => hits.push(fact.key.into(), Place::Log((fact.index, fact.row), row))?,
+                // It has taken the place of a row within the limit.
+                None if self.probe.limit.is_some() => return Err(Miss::NeedsScan),
+                None => {}
+            }
+        }
+        hits.narrow();
+        Ok(())
+    }
+
+    async fn read(&self, places: Vec<Place>) -> Result<Vec<RecordBatch>, Miss> {
+        let (mut sealed, mut unsealed) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        for place in places {
+            match place {
+                Place::File(number, row) => sealed.entry(number).or_default().push(row),
+                Place::Log(at, row) => unsealed.push((at, row)),
+            }
+        }
+        let mut bytes_left =
+            BYTES_MAX.saturating_sub(unsealed.iter().map(|it| slice_bytes(&it.1)).sum());
+        let mut batches = Vec::new();
+        for (number, mut rows) in sealed {
+            let (file, run) = &self.files[&number];
+            rows.sort_by_key(|it| it.position);
+            batches.push(file.rows(&rows, run.as_deref(), &mut bytes_left).await?);
+        }
+        unsealed.sort_by_key(|it| it.0);
+        batches.extend(unsealed.into_iter().map(|it| it.1));
+        Ok(batches)
+    }
+}
