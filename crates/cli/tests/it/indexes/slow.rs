@@ -55,6 +55,11 @@ fn change(run: Run<'_>, prng: &mut Prng, round: u64) {
     }
 }
 
+/// Returns more ids than the ordered index takes, so that a B-tree's segments serve them.
+fn many_ids(first: u64) -> String {
+    Vec::from_iter((0..300).map(|nth| (first + 2 * nth).to_string())).join(", ")
+}
+
 /// Compares each kind of indexed query with one that no index can serve.
 #[track_caller]
 fn compare(run: Run<'_>, prng: &mut Prng) {
@@ -72,6 +77,10 @@ fn compare(run: Run<'_>, prng: &mut Prng) {
         (
             format!("SELECT * FROM docs WHERE id BETWEEN {id} AND {id} + 2 ORDER BY id"),
             format!("SELECT * FROM docs WHERE abs(id) BETWEEN {id} AND {id} + 2 ORDER BY id"),
+        ),
+        (
+            format!("SELECT id FROM docs WHERE id IN ({}) ORDER BY id", many_ids(id)),
+            format!("SELECT id FROM docs WHERE abs(id) IN ({}) ORDER BY id", many_ids(id)),
         ),
         (
             format!("SELECT * FROM docs WHERE id = {id}"),
@@ -307,8 +316,8 @@ fn exercise(dev: &Dev, prng: &mut Prng) {
     for server in servers {
         await_coverage(&on(server));
         compare(&on(server), prng);
-        let shown = on(server)(&["sql", "EXPLAIN SELECT id FROM docs WHERE id BETWEEN 5 AND 7"])
-            .to_string();
+        let explain = format!("EXPLAIN SELECT id FROM docs WHERE id IN ({})", many_ids(5));
+        let shown = on(server)(&["sql", &explain]).to_string();
         assert!(shown.contains("index=docs_id_idx"), "{shown}");
     }
 }
