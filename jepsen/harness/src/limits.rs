@@ -21,8 +21,11 @@ pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Entries of the log that are asked for at once.
 pub(crate) const LOG_RECORDS: u32 = 10_000;
 
-/// How long is waited between two looks at the log of one node.
-pub(crate) const FOLLOW_PAUSE: Duration = Duration::from_millis(300);
+/// The pause between two reads of a node's log. A log at its limit keeps only a few entries, so
+/// this must be shorter than the flush and the snapshot that precede a purge.
+pub(crate) const FOLLOW_PAUSE: Duration = Duration::from_millis(20);
+/// The pause between two of the [`LAST_READS`].
+pub(crate) const LAST_READ_PAUSE: Duration = Duration::from_millis(300);
 /// How often the members are asked for the ends of their logs, after everything else.
 pub(crate) const LAST_READS: u32 = 20;
 

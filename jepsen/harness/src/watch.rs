@@ -114,7 +114,7 @@ async fn read_to_the_end(lakes: &[Lake], witness: &RefCell<Witness>, members: &[
         if why.is_empty() {
             break;
         }
-        tokio::time::sleep(limits::FOLLOW_PAUSE).await;
+        tokio::time::sleep(limits::LAST_READ_PAUSE).await;
     }
     let say = |(node, why): (u64, String)| format!("the log of node {node} is not read: {why}");
     why.into_iter().map(say).collect()
