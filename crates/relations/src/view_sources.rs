@@ -23,8 +23,10 @@ use alluvium_state_machine::{OnBranch, catalog};
 use alluvium_types::{DatasetKey, LogIndex, ViewSource};
 
 use crate::identity::{is_live, referenced, source_at, table_at, unmet_since, unmet_use};
+use crate::lower::whole_table;
 use crate::name_lookup::{TableOrView, qualify, table_not_found};
 use crate::schemas::stored;
+use crate::view::query::{QueryViewTable, with_names};
 
 type Provider = Arc<dyn TableProvider>;
 
@@ -201,6 +203,22 @@ pub fn with_columns(table: Provider, columns: Option<Vec<String>>) -> PlanResult
     let scan = LogicalPlanBuilder::scan("source", provider_as_source(table), None)?;
     let plan = scan.project(kept.map(|name| PlanExpr::Column(Column::from_name(name))))?.build()?;
     Ok(Arc::new(ViewTable::new(plan, None)))
+}
+
+/// Returns a table for a reader that stores the columns at some positions in a `numeric` without a
+/// size. A view then fails where it would round one of their values to zero.
+pub fn for_storing(table: &Provider, positions: Vec<usize>) -> PlanResult<Provider> {
+    if let Some(source) = whole_table(table) {
+        let names = Vec::from_iter(table.schema().fields().iter().map(|it| it.name().clone()));
+        let schema = source.schema();
+        let positions = positions.iter().filter_map(|it| schema.index_of(&names[*it]).ok());
+        let source = for_storing(&source, positions.collect())?;
+        return with_columns(source, Some(names));
+    }
+    let Some(view) = table.downcast_ref::<QueryViewTable>() else { return Ok(Arc::clone(table)) };
+    let names = view.plan.schema().fields().iter().map(|it| it.name());
+    let plan = with_names(view.definition.lower(positions)?.plan, names)?;
+    Ok(Arc::new(QueryViewTable { plan, ..view.clone() }))
 }
 
 /// Renames the sources in the query of a view: each word, to the parts of a name as SQL has them.

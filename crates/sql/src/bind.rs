@@ -52,13 +52,14 @@ use self::scope::{Clause, Level, Scope};
 pub(crate) use self::set_functions::SINGLE_VALUE;
 pub use self::set_functions::is_set_function;
 use crate::catalog::Catalog;
-use crate::columns::{ColumnId, Columns};
+use crate::columns::{ColumnId, ColumnSet, Columns};
 use crate::decorrelate::Decorrelator;
 use crate::error::{Result, unsupported};
-use crate::expr::{Expr, Kind};
+use crate::expr::{Expr, Internal, Kind};
+use crate::internal::Use;
 use crate::rel::{Copies, Op, Rel};
 use crate::sql_type::SqlType;
-use crate::typing::{Coercion, Types};
+use crate::typing::{Coercion, Types, has_long_scale};
 
 /// How a text is read. A stored view keeps the columns that released versions gave it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -85,6 +86,8 @@ pub struct Options {
     pub rounds_floats: bool,
     /// Whether the query is that of a view, which returns each `jsonb` key of a group as `jsonb`.
     pub is_view: bool,
+    /// The positions of the view's columns for which [`Column::is_stored`](crate::Column) holds.
+    pub stored_columns: Vec<usize>,
 }
 
 /// A query without correlation.
@@ -129,9 +132,14 @@ pub fn bind_query(
 ) -> Result<Bound> {
     let mut binder = Binder::new(catalog, options);
     let unmarked = crate::syntax::assignment::without_unsized_columns(query);
-    let output = binder.query(unmarked.as_ref().unwrap_or(query))?;
+    let mut output = binder.query(unmarked.as_ref().unwrap_or(query))?;
     let stored = output.items.iter().filter(|_| unmarked.is_some());
     let stored = Vec::from_iter(stored.map(|it| binder.type_of(&it.expr).unsized_if(true)));
+    // A new column keeps the places of a quotient, which are more than those of `numeric`.
+    for (item, to) in output.items.iter_mut().zip(&stored).filter(|it| has_long_scale(it.1)) {
+        let narrowed = Internal::Narrowed { to: to.clone(), refuses_underflow: true };
+        item.expr = Kind::Internal(narrowed).of([item.expr.take()]);
+    }
     let rel = binder.result(output, &stored)?;
     let Binder { columns, referenced, stars, .. } = binder;
     Ok(Bound { rel, columns, referenced, stars })
@@ -211,13 +219,25 @@ impl<'a> Binder<'a> {
         let rel = Op::Project(list.collect()).over([output.rel]);
         let assigned = rel.columns().into_iter().zip(assigned.iter().cloned()).collect();
         let rel = self.decorrelator().rel(rel)?;
-        self.completed(rel, assigned)
+        self.completed(rel, assigned, ColumnSet::new())
     }
 
-    /// Applies the last passes to a plan without correlation. Some of its columns are assigned.
-    fn completed(&mut self, mut rel: Rel, assigned: BTreeMap<ColumnId, SqlType>) -> Result<Rel> {
+    /// Applies the last passes to a plan without correlation. Some of its columns are assigned,
+    /// and `RETURNING` reads those in `shown`.
+    fn completed(
+        &mut self,
+        mut rel: Rel,
+        assigned: BTreeMap<ColumnId, SqlType>,
+        shown: ColumnSet,
+    ) -> Result<Rel> {
         let unsized_columns = assigned.iter().filter(|it| it.1.is_unsized()).map(|it| *it.0);
-        writes::unrounded::mark_columns(&mut rel, unsized_columns);
+        let of_view =
+            self.options.stored_columns.iter().filter_map(|it| rel.columns().get(*it).copied());
+        let stored = unsized_columns
+            .map(|it| (it, Use::STORED))
+            .chain(of_view.map(|it| (it, Use::FIXED)))
+            .collect();
+        self.mark_columns(&mut rel, stored, shown);
         crate::volatile::evaluate_once(&mut rel, &mut self.columns);
         self.coercion().plan(&mut rel, assigned)?;
         Ok(rel)

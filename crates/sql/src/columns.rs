@@ -28,6 +28,8 @@ pub struct Column {
     pub sql_type: SqlType,
     /// Whether a table or a cast declares the size of its type. A computed value has none.
     pub has_size: bool,
+    /// Whether a `numeric` column without a size stores a value that is computed from it.
+    pub is_stored: bool,
     /// Set if it is a plain column of a table.
     pub source: Option<ColumnSource>,
     pub catalog_type: Option<CatalogType>,
@@ -80,6 +82,7 @@ impl Columns {
             adopts_second_name: false,
             sql_type,
             has_size: false,
+            is_stored: false,
             source: None,
             catalog_type: None,
             level,

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, FieldRef};
 use sqlparser::ast::BinaryOperator;
 
+use crate::sql_type::SqlType;
+
 #[derive(Debug, Clone, PartialEq)]
 pub enum Internal {
     /// The element of an array. It fails if there are several.
@@ -25,11 +27,13 @@ pub enum Internal {
     Stored,
     /// A value in the type of a column. An error names the column.
     Assigned(FieldRef),
-    /// A cast or a quotient on its way into a `numeric` column without a size. A cast may get more
-    /// places, and either may fail in place of a zero. Typing replaces it.
+    /// A value on its way into a `numeric` column without a size. A cast or a quotient may get more
+    /// places, and never rounds to zero. Typing replaces it.
     Unrounded(Use),
-    /// Its argument. It fails for a number that this type would round to zero.
-    Nonzero(DataType),
+    /// A value in the type that it would have without [`Self::Unrounded`]. Typing replaces it.
+    Narrowed { to: SqlType, refuses_underflow: bool },
+    /// Its argument, except for a number that this type would round to zero.
+    Nonzero(DataType, Underflow),
 
     /// The double nearest to an integer or a decimal of this type.
     AsDouble(DataType),
@@ -38,7 +42,7 @@ pub enum Internal {
     /// A decimal, rounded to some places in its own type.
     Rounded(Rounding),
     /// The quotient of two decimals in this type, rounded half away from zero.
-    Quotient { to: DataType, refuses_underflow: bool },
+    Quotient { to: DataType, underflow: Underflow },
     /// A power of a decimal, in a type that holds all its digits.
     Power(u8, DataType),
     /// Arithmetic of two floats of one type. It fails in place of an infinity or a NaN.
@@ -66,10 +70,26 @@ pub enum Internal {
 /// How a value contributes to one that is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Use {
-    /// Whether further places would reach the write, and nothing else.
+    /// Whether it may have further places.
     pub(crate) may_widen: bool,
     /// Whether a zero is stored whenever it is zero.
     pub(crate) is_certain: bool,
+}
+
+impl Use {
+    pub(crate) const STORED: Self = Self { may_widen: true, is_certain: true };
+    /// It keeps its type, and fails in place of a zero.
+    pub(crate) const FIXED: Self = Self { may_widen: false, is_certain: true };
+}
+
+/// The result for a number that is too small for its type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Underflow {
+    Zero,
+    Refused,
+    /// It gets the places of [`UNROUNDED`](crate::UNROUNDED), and is rounded away from zero if those are
+    /// too few. No column holds that, so the statement fails only if it stores the value.
+    Deferred,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

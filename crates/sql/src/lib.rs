@@ -48,10 +48,10 @@ pub use error::Error;
 pub use expr::{
     Call, Evaluator, Exclusion, Expr, Kind, Literal, Order, SortKey, SubqueryKind, Unary,
 };
-pub use internal::{Internal, Rounding, Use};
+pub use internal::{Internal, Rounding, Underflow, Use};
 pub use rel::{Aggregate, Computed, JoinKind, Op, Rel, Sharing};
 pub use sql_type::{SqlType, any_vector, is_vector};
-pub use types::{NUMERIC_SCALE, UNSIZED_NUMERIC, declared_type, field_of, format_named};
+pub use types::{NUMERIC_SCALE, UNROUNDED, UNSIZED_NUMERIC, declared_type, field_of, format_named};
 pub use typing::{
     has_other_text, local_zone, operator_function, positional, with_floats_as_text, zone_named_by,
 };

@@ -95,15 +95,15 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
     }
 }
 
-/// The precision and the scale that stand for those of `numeric` in a cast whose result is stored in
-/// a column without a size. The write then finds the places that it has to round.
-const UNROUNDED_SIZE: (u8, i8) = (76, 48);
+/// The type that stands for `numeric` in a value that is stored in a column without a size. The
+/// write then finds the places that it has to round.
+pub const UNROUNDED: DataType = DataType::Decimal256(76, 48);
 
-/// Returns the target of a cast to `numeric` or `numeric[]` with [`UNROUNDED_SIZE`].
+/// Returns the target of a cast to `numeric` or `numeric[]` with [`UNROUNDED`].
 pub(crate) fn unrounded_numeric(own: &DataType) -> DataType {
     match own {
         DataType::List(element) => DataType::new_list(unrounded_numeric(element.data_type()), true),
-        _ => DataType::Decimal256(UNROUNDED_SIZE.0, UNROUNDED_SIZE.1),
+        _ => UNROUNDED,
     }
 }
 

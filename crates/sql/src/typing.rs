@@ -31,6 +31,7 @@ use alluvium_types::{Dialect, Revision, Rules, TextFormat};
 use arrow::datatypes::DataType;
 
 pub use self::library::positional;
+pub(crate) use self::numbers::has_long_scale;
 pub use self::operators::operator_function;
 pub(crate) use self::operators::{function_of, is_arithmetic, is_bitwise};
 pub use self::printing::{has_other_text, with_floats_as_text};
@@ -133,6 +134,10 @@ impl Types<'_> {
             Kind::Internal(Internal::Unrounded(how)) => {
                 let value = self.typed_below(args.swap_remove(0), is_cast)?;
                 return Ok(underflow::unrounded(value, *how));
+            }
+            Kind::Internal(Internal::Narrowed { to, refuses_underflow }) => {
+                let value = self.typed_below(args.swap_remove(0), is_cast)?;
+                return Ok(underflow::narrowed(value, to, *refuses_underflow));
             }
             Kind::Call(call) if call.name == IN_DIALECT => return self.in_dialect(args),
             Kind::Call(call) if call.name == "array_has" && shorthands::has_list(&args) => {

@@ -19,6 +19,7 @@ use alluvium_relations::lower::{self, Lowered, result::restore_columns};
 use alluvium_relations::name_lookup::names_in;
 use alluvium_relations::schemas;
 use alluvium_relations::search::{self, first_rows::limit_scans, top_k::use_indexes};
+use alluvium_relations::view_sources::for_storing;
 use alluvium_scan::activity::registry::{Requester, cancel_function};
 use alluvium_scan::cache::results::ResultLookup;
 use alluvium_scan::cache::statements::StatementCache;
@@ -95,6 +96,7 @@ impl Planner {
         let mut state = self.session.open(catalog, Arc::clone(&scope.stores), memory_bytes)?;
         alluvium_relations::view::settings::install(&scope.mode, &mut state);
         state.config_mut().set_extension(Arc::new(lower::TableTypes(columns::of_table)));
+        state.config_mut().set_extension(Arc::new(lower::ForStoring(for_storing)));
         state.config_mut().options_mut().extensions.insert(scope.stop.clone());
         // Functions get this copy of the options when they run.
         if let Some(options) = &mut state.execution_props_mut().config_options {

@@ -3,17 +3,15 @@
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
-use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
 
 use alluvium_relations::identity::referenced;
+use alluvium_relations::lower::Lowered;
 use alluvium_relations::lower::result::ResultColumn;
-use alluvium_relations::lower::{self, Lowered};
 use alluvium_relations::name_lookup::query_view;
-use alluvium_relations::view::query::{QueryViewTable, inline};
+use alluvium_relations::view::query::{Definition, QueryViewTable, with_names};
 use alluvium_relations::view::settings::{of_stored_query, selects_by_time};
 use alluvium_relations::view_sources::with_columns;
 use alluvium_scan::scope::{QueryScope, WithinView};
-use alluvium_semantics::corrections::fix_instants;
 use alluvium_semantics::error::Error;
 use alluvium_semantics::mode::SqlMode;
 use alluvium_sql::syntax::split_version;
@@ -27,6 +25,12 @@ use crate::exec::error_mapping::from_datafusion;
 
 /// The most views over queries that one statement expands, counting each use.
 const EXPANSIONS_MAX: usize = 1_024;
+
+/// The query of a view.
+struct Planned {
+    lowered: Lowered,
+    definition: Definition,
+}
 
 impl Planner {
     /// Plans the views among the tables of a statement, and binds their names in its scope.
@@ -59,7 +63,7 @@ impl Planner {
     ) -> Result<Lowered, Error> {
         let mode = of_stored_query(&view.0.query).0;
         let inner = inner_scope(view.0, (scope.at, scope.at), (scope.rights.clone(), mode), scope);
-        self.plan_query(view, inner, &mut (memory_bytes, EXPANSIONS_MAX)).await
+        Ok(self.plan_query(view, inner, &mut (memory_bytes, EXPANSIONS_MAX)).await?.lowered)
     }
 
     async fn view_table(
@@ -84,8 +88,8 @@ impl Planner {
         if current != record {
             return Box::pin(self.view_table((name, current), (scope, at), budget)).await;
         }
-        let Lowered { plan, mut result, .. } = match plan {
-            Ok(lowered) => lowered,
+        let Planned { lowered: Lowered { plan, mut result, .. }, definition } = match plan {
+            Ok(planned) => planned,
             Err(Error::NotPermitted { .. } | Error::RoleRequired { .. }) => {
                 return Err(broken("its owner may no longer read what it reads".to_owned()));
             }
@@ -101,11 +105,7 @@ impl Planner {
         }
         scope.stats.note_view(&record);
         scope.stats.note_name(name.as_str(), at, scope.at);
-        let named = plan.schema().columns().into_iter().zip(&record.view.columns);
-        let named: Vec<_> =
-            named.map(|(own, field)| Expr::Column(own).alias(&field.name)).collect();
-        let plan =
-            inline(plan).and_then(|plan| LogicalPlanBuilder::from(plan).project(named)?.build());
+        let plan = with_names(plan, record.view.columns.iter().map(|it| &it.name));
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, budget.0))?;
         if mode.is_postgresql() && mode.revision == Revision::First {
             result
@@ -119,7 +119,16 @@ impl Planner {
         let (declared_types, types) =
             (declared.collect(), result.into_iter().map(|it| it.sql_type).collect());
         let is_open = is_open && mode.zone == scope.mode.zone;
-        Ok(Arc::new(QueryViewTable { name, plan, types, declared_types, mode, is_open }))
+        let definition = Arc::new(definition);
+        Ok(Arc::new(QueryViewTable {
+            name,
+            plan,
+            definition,
+            types,
+            declared_types,
+            mode,
+            is_open,
+        }))
     }
 
     /// Plans a view in the time zone of its creation. A reader from whom it hides nothing gets their
@@ -129,7 +138,7 @@ impl Planner {
         (record, rights, is_open): (&QueryViewRecord, Rights, bool),
         (scope, at): (&Arc<QueryScope>, LogIndex),
         budget: &mut (usize, usize),
-    ) -> (SqlMode, Result<Lowered, Error>) {
+    ) -> (SqlMode, Result<Planned, Error>) {
         let (view, before) = ((&record.view, Reading::Stored), *budget);
         let mut mode = of_stored_query(&record.view.query).0;
         let inner = |mode: &SqlMode| {
@@ -138,7 +147,7 @@ impl Planner {
         let plan = Box::pin(self.plan_query(view, inner(&mode), budget)).await;
         let follows_reader = is_open
             && mode.zone != scope.mode.zone
-            && plan.as_ref().is_ok_and(|it| matches!(selects_by_time(&it.plan), Ok(false)));
+            && plan.as_ref().is_ok_and(|it| matches!(selects_by_time(&it.lowered.plan), Ok(false)));
         if !follows_reader {
             return (mode, plan);
         }
@@ -153,7 +162,7 @@ impl Planner {
         (view, reading): (&QueryView, Reading),
         scope: Arc<QueryScope>,
         budget: &mut (usize, usize),
-    ) -> Result<Lowered, Error> {
+    ) -> Result<Planned, Error> {
         let memory_bytes = budget.0;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
         for source in view.sources.iter().filter(|it| referenced(&it.written).is_none()) {
@@ -166,22 +175,20 @@ impl Planner {
         let mut query = *alluvium_sql::parser::stored_query(&view.query)?;
         alluvium_sql::syntax::precedence::restore(&mut query);
         let state = self.state(&scope, memory_bytes)?;
-        let plan_as = |reading| {
-            let lowered = lower::query(&query, Some(reading), &state)?;
-            fix_instants(lowered.plan, &scope.mode, reading == Reading::AsWritten)
-                .map(|plan| Lowered { plan, ..lowered })
-        };
-        let planned = plan_as(reading);
+        let mut definition = Definition { query, reading, state };
+        let planned = definition.lower(Vec::new());
         let misfit = planned.as_ref().map_or(usize::MAX, |it| misfit_of(it, view));
         // Only its columns show which version stored a view.
-        if reading == Reading::Stored
-            && (0 < misfit && !view.columns.is_empty())
-            && let Ok(released) = plan_as(Reading::Released)
-            && misfit_of(&released, view) < misfit
-        {
-            return Ok(released);
+        if reading == Reading::Stored && 0 < misfit && !view.columns.is_empty() {
+            definition.reading = Reading::Released;
+            match definition.lower(Vec::new()) {
+                Ok(lowered) if misfit_of(&lowered, view) < misfit => {
+                    return Ok(Planned { lowered, definition });
+                }
+                Ok(_) | Err(_) => definition.reading = reading,
+            }
         }
-        planned.map_err(recovered)
+        Ok(Planned { lowered: planned.map_err(recovered)?, definition })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{FieldRef, Schema, SchemaRef};
-use datafusion::catalog::{MemTable, TableFunctionArgs, TableProvider};
+use datafusion::catalog::{MemTable, TableFunctionArgs};
 use datafusion::common::{DFSchema, ScalarValue, TableReference, internal_err, plan_err};
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::datasource::source_as_provider;
@@ -26,12 +26,10 @@ use alluvium_sql::{
     Table,
 };
 
-use super::Lowered;
 use super::expressions::{Exprs, Purpose};
 use super::relations::Relations;
 use super::result::ResultColumn;
-
-type Provider = Arc<dyn TableProvider>;
+use super::{Lowered, Provider};
 
 pub struct SessionCatalog<'a> {
     pub(super) state: &'a SessionState,

@@ -74,6 +74,12 @@ pub struct TableColumns {
 /// The extension of a session that knows the kinds of tables.
 pub struct TableTypes(pub fn(&Arc<dyn TableProvider>) -> PlanResult<TableColumns>);
 
+/// The extension of a session that adapts a table to a reader who stores the columns at some
+/// positions: see [`alluvium_sql::Column::is_stored`].
+pub struct ForStoring(pub fn(&Provider, Vec<usize>) -> PlanResult<Provider>);
+
+type Provider = Arc<dyn TableProvider>;
+
 pub fn columns_of(
     table: &Arc<dyn TableProvider>,
     state: &SessionState,
@@ -95,6 +101,7 @@ pub fn options(mode: &SqlMode, reading: Reading) -> Options {
         zone,
         rounds_floats,
         is_view: false,
+        stored_columns: Vec::new(),
     }
 }
 
@@ -104,8 +111,17 @@ pub fn query(
     view: Option<Reading>,
     state: &SessionState,
 ) -> PlanResult<Lowered> {
-    let (mut catalog, is_view) = (SessionCatalog::new(state), view.is_some());
-    let options = Options { is_view, ..options(&SqlMode::of(state), view.unwrap_or_default()) };
+    let (is_view, mode) = (view.is_some(), SqlMode::of(state));
+    query_with(query, Options { is_view, ..options(&mode, view.unwrap_or_default()) }, state)
+}
+
+/// Lowers a query with any options.
+pub fn query_with(
+    query: &ast::Query,
+    options: Options,
+    state: &SessionState,
+) -> PlanResult<Lowered> {
+    let (mut catalog, is_view) = (SessionCatalog::new(state), options.is_view);
     let alluvium_sql::Bound { rel, columns, referenced, stars } =
         alluvium_sql::bind_query(query, &mut catalog, options).map_err(from_binder)?;
     let lowered = catalog.lowered(&rel, &columns, is_view)?;

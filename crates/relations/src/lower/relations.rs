@@ -27,10 +27,10 @@ use alluvium_sql::{CatalogType, ColumnId, Columns, Computed, JoinKind, Kind, Op,
 
 use super::catalog::SessionCatalog;
 use super::expressions::{Exprs, Purpose, sort_key};
-use super::is_catalog_scan;
 use super::result::{MARK, with_catalog_type};
 use super::shared::Shared;
 use super::usage::Usage;
+use super::{ForStoring, Provider, is_catalog_scan};
 
 /// The letters of a column's name that its name in a plan keeps.
 const NAME_LETTERS_MAX: usize = 24;
@@ -176,6 +176,16 @@ impl<'a> Relations<'a> {
         self.check_types(root, &plan).map(|()| plan)
     }
 
+    /// Returns a table as a scan with some columns reads it.
+    fn provider(&self, table: &Provider, columns: &[ColumnId]) -> PlanResult<Provider> {
+        let stored = (0..columns.len()).filter(|it| self.columns[columns[*it]].is_stored);
+        let stored = Vec::from_iter(stored);
+        match self.catalog.state.config().get_extension::<ForStoring>() {
+            Some(adapt) if !stored.is_empty() => adapt.0(table, stored),
+            Some(_) | None => Ok(Arc::clone(table)),
+        }
+    }
+
     pub(super) fn lower(&self, rel: &Rel) -> PlanResult<LogicalPlan> {
         let input = |nth: usize| self.lower(&rel.inputs[nth]);
         let copied = |nth: usize| without_ids(input(nth)?);
@@ -191,7 +201,7 @@ impl<'a> Relations<'a> {
                     .enumerate()
                     .filter(|(nth, id)| !is_pruned || *nth == 0 || self.usage.read.contains(id))
                     .unzip();
-                let source = provider_as_source(Arc::clone(&scan.provider));
+                let source = provider_as_source(self.provider(&scan.provider, columns)?);
                 (Builder::scan(scan.name.clone(), source, is_pruned.then_some(positions))?, kept)
             }
             Op::Values { columns, rows } => {

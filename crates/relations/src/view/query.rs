@@ -19,21 +19,25 @@ use datafusion::logical_expr::{
     Expr, LogicalPlan, LogicalPlanBuilder, TableProviderFilterPushDown,
 };
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::sql::sqlparser::ast;
 
 use alluvium_scan::delegate_scan;
+use alluvium_semantics::corrections::fix_instants;
 use alluvium_semantics::mode::SqlMode;
-use alluvium_sql::SqlType;
+use alluvium_sql::{Options, Reading, SqlType};
 use alluvium_types::DatasetName;
 
 use super::leakproof;
 use super::redaction::{Shown, ViewExec};
 use super::settings::in_mode;
+use crate::lower::{self, Lowered};
 
 /// A view and its typed plan.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct QueryViewTable {
     pub name: DatasetName,
     pub plan: LogicalPlan,
+    pub definition: Arc<Definition>,
     /// For each column, as the binder has it.
     pub types: Vec<SqlType>,
     pub declared_types: BTreeMap<String, String>,
@@ -41,6 +45,36 @@ pub struct QueryViewTable {
     pub mode: SqlMode,
     /// Whether its plan may become part of the outer one.
     pub is_open: bool,
+}
+
+/// What the plan of a view is made from.
+#[derive(Debug)]
+pub struct Definition {
+    pub query: ast::Query,
+    pub reading: Reading,
+    pub state: SessionState,
+}
+
+impl Definition {
+    /// Plans its query, for a reader that stores the columns at some positions.
+    pub fn lower(&self, stored_columns: Vec<usize>) -> PlanResult<Lowered> {
+        let mode = SqlMode::of(&self.state);
+        let options =
+            Options { is_view: true, stored_columns, ..lower::options(&mode, self.reading) };
+        let lowered = lower::query_with(&self.query, options, &self.state)?;
+        let plan = fix_instants(lowered.plan, &mode, self.reading == Reading::AsWritten)?;
+        Ok(Lowered { plan, ..lowered })
+    }
+}
+
+/// Returns the plan of a view with the plans of its open sources, and the names of its columns.
+pub fn with_names<'a>(
+    plan: LogicalPlan,
+    names: impl Iterator<Item = &'a String>,
+) -> PlanResult<LogicalPlan> {
+    let named = plan.schema().columns().into_iter().zip(names);
+    let named = Vec::from_iter(named.map(|(own, name)| Expr::Column(own).alias(name)));
+    LogicalPlanBuilder::from(inline(plan)?).project(named)?.build()
 }
 
 /// Replaces the scans of open views by their plans.
@@ -104,10 +138,8 @@ impl QueryViewTable {
             plan = plan.filter(unnormalize_col(filter.clone()))?;
         }
         let column = |place: &usize| Expr::Column(Column::from_name(schema.field(*place).name()));
-        let plan = crate::lower::inlining::optimize(
-            plan.project(wanted.iter().map(column))?.build()?,
-            state,
-        )?;
+        let plan =
+            lower::inlining::optimize(plan.project(wanted.iter().map(column))?.build()?, state)?;
         let input = state.query_planner().create_physical_plan(&plan, state).await?;
         let shown = (0..wanted.len()).map(|source| Shown { source, redaction: None }).collect();
         let schema = Arc::new(schema.project(&wanted)?);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use datafusion::arrow::array::{
     Array as _, ArrayRef, AsArray as _, Decimal128Array, Decimal256Array, Float64Array,
 };
-use datafusion::arrow::compute::{binary, try_binary};
+use datafusion::arrow::compute::kernels::zip::zip;
+use datafusion::arrow::compute::{binary, is_not_null, try_binary};
 use datafusion::arrow::datatypes::{
     ArrowNativeTypeOp as _, DataType, Decimal128Type, Decimal256Type, DecimalType as _,
     Float64Type, Int32Type, i256,
@@ -14,7 +15,7 @@ use datafusion::arrow::error::ArrowError;
 use datafusion::error::{DataFusionError, Result as PlanResult};
 
 use alluvium_rows::cast::{Loss, cast, loss};
-use alluvium_sql::Rounding;
+use alluvium_sql::{Rounding, UNROUNDED, Underflow};
 
 use super::function::Function;
 use crate::error::Error;
@@ -67,14 +68,14 @@ impl Function for RoundNumeric {
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(super) struct Quotient {
     pub(super) to: DataType,
-    pub(super) refuses_underflow: bool,
+    pub(super) underflow: Underflow,
 }
 
 impl Function for Quotient {
     const NAME: &'static str = "decimal_divide";
 
     fn result_type(&self, _first: &DataType) -> DataType {
-        self.to.clone()
+        if self.underflow == Underflow::Deferred { UNROUNDED } else { self.to.clone() }
     }
 
     fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
@@ -111,14 +112,44 @@ impl Function for Quotient {
                 })?,
                 _ => try_binary(&widened(&args[0])?, &widened(&args[1])?, wide)?,
             };
-        if self.refuses_underflow && quotients.iter().any(|it| it == Some(0)) {
-            let dividends = widened(&args[0])?;
-            let mut pairs = quotients.iter().zip(&dividends);
-            if pairs.any(|(own, dividend)| own == Some(0) && dividend != Some(i256::ZERO)) {
-                return Err(underflow(&format!("the quotient has {scale} decimal places")));
-            }
+        self.guarded(quotients.with_data_type(self.to.clone()), args)
+    }
+}
+
+impl Quotient {
+    /// Handles the quotients that are zero although their dividends are not.
+    fn guarded(&self, quotients: Decimal128Array, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        if self.underflow == Underflow::Zero {
+            return Ok(Arc::new(quotients));
         }
-        Ok(Arc::new(quotients.with_data_type(self.to.clone())))
+        let [dividends, divisors] = [widened(&args[0])?, widened(&args[1])?];
+        let is_lost = |row: usize| {
+            quotients.is_valid(row)
+                && quotients.value(row) == 0
+                && dividends.value(row) != i256::ZERO
+        };
+        if self.underflow == Underflow::Refused {
+            if (0..quotients.len()).any(is_lost) {
+                return Err(underflow(&format!(
+                    "the quotient has {} decimal places",
+                    quotients.scale()
+                )));
+            }
+            return Ok(Arc::new(quotients));
+        }
+        let wide = cast(&quotients, &UNROUNDED)?;
+        let up = power_of_ten((scale_of(&wide) - scale_of(&args[0]) + scale_of(&args[1])).max(0));
+        let tiny = |dividend: i256, divisor: i256| {
+            let exact =
+                up.as_ref().ok().and_then(|up| dividend.checked_mul(*up)?.checked_div(divisor));
+            exact.filter(|it| *it != i256::ZERO).unwrap_or(dividend.signum() * divisor.signum())
+        };
+        let each = wide.as_primitive::<Decimal256Type>().iter().enumerate();
+        let deferred = each.map(|(row, own)| match is_lost(row) {
+            true => Some(tiny(dividends.value(row), divisors.value(row))),
+            false => own,
+        });
+        Ok(Arc::new(deferred.collect::<Decimal256Array>().with_data_type(UNROUNDED)))
     }
 }
 
@@ -126,6 +157,7 @@ impl Function for Quotient {
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(super) struct Nonzero {
     pub(super) to: DataType,
+    pub(super) underflow: Underflow,
 }
 
 impl Function for Nonzero {
@@ -138,10 +170,23 @@ impl Function for Nonzero {
 
     fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
         match loss(&args[0], &self.to) {
+            Loss::Zero if self.underflow == Underflow::Deferred => deferred(&args[0], &self.to),
             Loss::Zero => Err(underflow("a numeric without a size has too few decimal places")),
             Loss::Digits | Loss::Nothing => Ok(Arc::clone(&args[0])),
         }
     }
+}
+
+/// Replaces each number that a wide decimal type would round to zero by the smallest that it holds.
+fn deferred(values: &ArrayRef, to: &DataType) -> PlanResult<ArrayRef> {
+    let texts = cast(values, &DataType::Utf8)?;
+    let signs = texts.as_string::<i32>().iter().enumerate().map(|(row, text)| {
+        let sign = if text?.trim_start().starts_with('-') { i256::MINUS_ONE } else { i256::ONE };
+        (loss(&values.slice(row, 1), to) == Loss::Zero).then_some(sign)
+    });
+    let smallest = signs.collect::<Decimal256Array>().with_data_type(to.clone());
+    let own = cast(&cast(&smallest, &DataType::Utf8)?, values.data_type())?;
+    Ok(zip(&is_not_null(&smallest)?, &own, values)?)
 }
 
 fn underflow(reason: &str) -> DataFusionError {

@@ -48,17 +48,15 @@ pub fn internal_call(
             Assigned { column, to, mode: mode.clone() }.apply(&mut args[0])?;
             args.remove(0)
         }
-        Internal::Unrounded(_) => args.remove(0),
-        Internal::Nonzero(to) => {
-            Nonzero { to }.apply(&mut args[0])?;
+        Internal::Unrounded(_) | Internal::Narrowed { .. } => args.remove(0),
+        Internal::Nonzero(to, underflow) => {
+            Nonzero { to, underflow }.apply(&mut args[0])?;
             args.remove(0)
         }
         Internal::AsDouble(_) => AsDouble.call(args),
         Internal::RoundNumeric => RoundNumeric.call(args),
         Internal::Rounded(rounding) => Rounded(rounding).call(args),
-        Internal::Quotient { to, refuses_underflow } => {
-            Quotient { to, refuses_underflow }.call(args)
-        }
+        Internal::Quotient { to, underflow } => Quotient { to, underflow }.call(args),
         Internal::Power(exponent, to) => Power { exponent, to }.call(args),
         Internal::FloatArithmetic(op) => floats::arithmetic(&op, args),
         Internal::FloatFunction(name) => floats::function(name, args),

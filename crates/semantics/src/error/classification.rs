@@ -127,6 +127,8 @@ fn state_of(error: &DataFusionError) -> &'static str {
     match error.as_ref() {
         ArrowError::DivideByZero => "22012",
         ArrowError::ArithmeticOverflow(_) => "22003",
+        // Arrow has no other error for a decimal that is too large for another decimal type.
+        ArrowError::CastError(text) if text.contains("Overflowing on") => "22003",
         ArrowError::CastError(_) | ArrowError::ParseError(_) => "22P02",
         ArrowError::ExternalError(cause) => match cause.downcast_ref() {
             Some(alluvium_functions::Error::Argument { sqlstate, .. }) => sqlstate,

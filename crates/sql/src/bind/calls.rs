@@ -8,7 +8,6 @@ use sqlparser::ast::{self, BinaryOperator, FunctionArg, FunctionArgExpr, Functio
 use super::arrays::{as_array, takes_arrays};
 use super::ordering::order_of;
 use super::scope::Clause;
-use super::writes::unrounded::mark_value;
 use super::{Binder, is_set_function, parts_of};
 use crate::catalog::FunctionKind;
 use crate::error::{Result, invalid, refuse, unsupported};
@@ -123,7 +122,7 @@ impl Binder<'_> {
             let single = Clause { name: "an assignment", allows_sets: false, ..clause };
             match name.as_str() {
                 super::SINGLE_VALUE => return self.expr_in(single, value),
-                crate::markers::UNSIZED => return self.expr(value).map(mark_value),
+                crate::markers::UNSIZED => return self.expr(value).map(|it| self.mark_value(it)),
                 _ => {}
             }
         }

@@ -6,7 +6,7 @@ mod insert;
 mod merge;
 mod returning;
 mod target;
-pub(super) mod unrounded;
+mod unrounded;
 
 use std::collections::BTreeSet;
 

@@ -11,6 +11,7 @@ use super::Types;
 use super::value::{Class, Value, has};
 use crate::decimal::Decimal;
 use crate::expr::{Evaluator, Expr, Internal, Kind, Literal, Unary};
+use crate::internal::Underflow;
 use crate::sql_type::SqlType;
 
 /// The most digits of a decimal of 128 bits, and of 256.
@@ -96,6 +97,11 @@ impl Digits {
             _ => Self { whole: both.whole + 1, ..both },
         }
     }
+}
+
+/// Returns whether a type has decimals with at least the places of a quotient.
+pub(crate) fn has_long_scale(own: &SqlType) -> bool {
+    own.innermost().is(|it| it.is_decimal() && QUOTIENT_SCALE <= Digits::of(it).scale)
 }
 
 fn is_wide(data_type: &DataType) -> bool {
@@ -363,7 +369,11 @@ impl Types<'_> {
             false => (NARROW - whole).min(QUOTIENT_SCALE).max(left.scale + 4),
         };
         let to = Digits { whole, scale }.decimal(NARROW);
-        Value::internal(Internal::Quotient { to: to.clone(), refuses_underflow: false }, sides, to)
+        Value::internal(
+            Internal::Quotient { to: to.clone(), underflow: Underflow::Zero },
+            sides,
+            to,
+        )
     }
 
     /// Converts the argument of `sum` or `avg`, so that the result has the dialect's digits.

@@ -161,11 +161,12 @@ impl Binder<'_> {
             }
             actions.push(Action { kind, columns });
         }
+        let shown = captured.iter().flat_map(Expr::columns).collect();
         for value in captured {
             list.push((self.column_for(&format!("other{}", list.len()), &value), value));
         }
         list.iter_mut().try_for_each(|(_, it)| self.decorrelator().value(it, &mut rel, &[]))?;
-        let rel = self.completed(Op::Project(list).over([rel]), types)?;
+        let rel = self.completed(Op::Project(list).over([rel]), types, shown)?;
         let plan = Plan { rel, lock: self.write.lock };
         Ok(Changes { plan, actions, is_joined, is_row_by_row })
     }
