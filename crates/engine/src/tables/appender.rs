@@ -8,7 +8,7 @@ use alluvium_rows::{omitted, slice_bytes};
 use alluvium_state_machine::catalog;
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::limits::BODY_BYTES_MAX;
-use alluvium_types::{LogIndex, Rejection, Schema, Share};
+use alluvium_types::{LogIndex, Rejection, Schema};
 use arrow::buffer::BooleanBuffer;
 use arrow::record_batch::RecordBatch;
 use futures::stream::{self, BoxStream};
@@ -29,7 +29,6 @@ use crate::tables::write::read_set::ReadSet;
 use crate::tables::write::row_check::{Checked, RowCheck};
 use crate::tables::write::table_write::TableWrite;
 
-pub(crate) mod combiner;
 pub(crate) mod loader;
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
@@ -63,7 +62,7 @@ pub struct Appender {
 }
 
 /// The read of an update. Its commit fails if one of its keys has changed since.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct KeyRead {
     pub(crate) at: LogIndex,
     /// As [`ReadSet::can_restart`].
@@ -213,16 +212,24 @@ impl Appender {
     /// If nothing was pushed or the command was refused, no row is visible. After an ambiguous
     /// error they may be; with a session, the append is safe to retry.
     pub async fn finish(self) -> Result<Written, Error> {
-        Box::pin(self.commit(Vec::new())).await
+        Box::pin(self.commit(false)).await
     }
 
-    async fn commit(mut self, shares: Vec<Share>) -> Result<Written, Error> {
+    /// Like [`Self::finish`], but the rows may share their entry, and its index, with others.
+    ///
+    /// # Errors
+    /// As [`Self::finish`].
+    pub async fn finish_combined(self) -> Result<Written, Error> {
+        Box::pin(self.commit(true)).await
+    }
+
+    async fn commit(mut self, may_be_combined: bool) -> Result<Written, Error> {
         self.target().await?;
         let (count, is_varying) = (self.rows() as u64, self.varying.is_some());
         let (tables, caller) = (self.tables.clone(), self.caller.clone());
         let committed = match self.is_repeat() {
             true => Err(sequence_conflict(&caller)),
-            false => self.commit_rows(shares).await,
+            false => self.commit_rows(may_be_combined).await,
         };
         match committed {
             Err(error @ Error::Rejected(Rejection::SequenceConflict { .. })) if is_varying => {
@@ -232,7 +239,7 @@ impl Appender {
         }
     }
 
-    async fn commit_rows(mut self, shares: Vec<Share>) -> Result<LogIndex, Error> {
+    async fn commit_rows(mut self, may_be_combined: bool) -> Result<LogIndex, Error> {
         let count = self.rows();
         if self.upsert && is_awake("upsert-in-two-batches") {
             Box::pin(self.upsert_first_row()).await?;
@@ -243,7 +250,7 @@ impl Appender {
             let keys = KeyList::of(&keys_of(&table.target.schema, &self.waiting)?);
             reads.add_keys(&self.tables, table.dataset(), &keys).await?;
         }
-        let mut write = WriteSet { shares, ..self.take_table()?.into() };
+        let mut write = WriteSet { may_be_combined, ..self.take_table()?.into() };
         reads.add_expected(&self.caller, write.tables[0].dataset());
         let committed = match count {
             _ if self.upsert && write.tables[0].target.schema.key_columns.is_empty() => {

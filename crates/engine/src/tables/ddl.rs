@@ -19,8 +19,8 @@ use crate::log::proposer::Proposer;
 use crate::log::replay::Operation;
 use crate::runtime::tasks::Tasks;
 use crate::store::bucket_registry::check_whole;
-use crate::tables::appender::combiner::Combiner;
 use crate::tables::key_locks::KeyLocks;
+use crate::tables::write::combiner::Combiner;
 
 /// Changes and describes tables on behalf of one client.
 #[derive(Debug, Clone)]

@@ -47,6 +47,7 @@ impl Transaction {
                 }
             }
             write.first_steps = self.catalog_steps();
+            write.may_be_combined = self.caller.session.is_none() && self.backfills.is_empty();
             let mut staged = self.alone.as_mut().and_then(|it| it.staged.take());
             for (dataset, changed) in self.pending.changes() {
                 let mut table = match staged.take_if(|it| it.dataset() == dataset) {

@@ -5,6 +5,7 @@
 //! them.
 
 pub(crate) mod activity;
+pub(crate) mod combiner;
 pub(crate) mod constraints;
 mod key_guard;
 pub(crate) mod key_list;
@@ -35,6 +36,7 @@ use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 use crate::tables::upload::Upload;
 use crate::tables::write::activity::Activity;
+use crate::tables::write::combiner::Combined;
 use crate::tables::write::read_set::ReadSet;
 use crate::tables::write::row_check::Checked;
 use crate::tables::write::spilling::read_groups;
@@ -51,6 +53,8 @@ pub(crate) struct WriteSet {
     pub(crate) count: Option<u64>,
     /// Whether an append, upsert or tombstone of that count can stand for the statement.
     pub(crate) may_be_row_command: bool,
+    /// Whether it may share its entry, and so its index, with concurrent writes.
+    pub(crate) may_be_combined: bool,
     /// The appends with a session that its rows combine.
     pub(crate) shares: Vec<Share>,
 }
@@ -118,9 +122,8 @@ impl WriteSet {
         if let Some(table) = only
             && let Some((command, body)) = table.as_inline(tables)?
         {
-            if let Some(rows) = table.changes.rows.in_memory().filter(|it| !it.is_empty()) {
-                let rows = rows.to_vec();
-                self.tables[0].admit(tables, &rows).await?;
+            if !table.changes.rows.is_empty() {
+                self.tables[0].admit_all(tables).await?;
                 tables.await_backlog().await?;
             }
             return Ok(Entry { command, body, written });
@@ -193,12 +196,35 @@ impl Tables {
             if write.is_blind_delete(reads) {
                 return Box::pin(self.commit_blind_delete(caller, write, reads, activity)).await;
             }
+            if write.is_small(reads) {
+                return self.commit_small(caller, write, reads, activity).await;
+            }
             let entry = write.entry(self, reads, activity).await?;
             for table in &write.tables {
                 table.check_unique(self, reads).await?;
             }
             self.propose_validated(caller, reads, write, &entry).await
         })
+    }
+
+    /// Checks a write before anything is staged, so that it can be combined with others.
+    async fn commit_small(
+        &self,
+        caller: &Caller,
+        write: &mut WriteSet,
+        reads: &mut ReadSet,
+        activity: &mut Activity,
+    ) -> Result<LogIndex, Error> {
+        for table in &mut write.tables {
+            table.admit_all(self).await?;
+            table.check_unique(self, reads).await?;
+        }
+        let _turn = match self.combine(caller, write, reads).await? {
+            Combined::Committed(index) => return Ok(index),
+            Combined::Alone(turn) => turn,
+        };
+        let entry = write.entry(self, reads, activity).await?;
+        self.propose_validated(caller, reads, write, &entry).await
     }
 
     /// Looks the enforced keys and unique values of new rows up, again if one may have been written meanwhile. The
@@ -268,6 +294,10 @@ impl Tables {
                 .await?;
             reads.add_keys(self, dataset, keys).await?;
         }
+        let _turn = match self.combine(caller, write, reads).await? {
+            Combined::Committed(index) => return Ok(index),
+            Combined::Alone(turn) => turn,
+        };
         self.propose_validated(caller, reads, write, entry).await
     }
 }

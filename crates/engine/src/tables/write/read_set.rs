@@ -40,13 +40,27 @@ pub(crate) struct ReadSet {
 }
 
 /// Keys of one table that must not change.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct KeyDependency {
     /// The keys as an entry names them, unless they are too many.
     pub(super) named: Option<KeySet>,
     pub(super) hashes: Hashes,
     /// They are known to be unchanged up to this index.
     pub(crate) checked: LogIndex,
+}
+
+impl KeyDependency {
+    /// Adds a few keys of another write.
+    pub(super) fn unite(&mut self, other: &Self) {
+        self.named = self.named.take().zip(other.named.as_ref()).map(|(mut all, own)| {
+            all.hashes.extend(&own.hashes);
+            all.hashes.sort_unstable();
+            all.hashes.dedup();
+            all
+        });
+        self.hashes.unite(&other.hashes);
+        self.checked = self.checked.min(other.checked);
+    }
 }
 
 impl ReadSet {

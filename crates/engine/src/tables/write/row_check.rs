@@ -177,10 +177,6 @@ impl Checked<Vec<RecordBatch>> {
         self.0.push(rows.0);
     }
 
-    pub(crate) fn append(&mut self, rows: Self) {
-        self.0.extend(rows.0);
-    }
-
     /// Returns the rows as one batch, if there are any.
     pub(crate) fn joined(self) -> Result<Option<Checked<RecordBatch>>, Error> {
         Ok(joined(&self.0)?.map(Checked))

@@ -53,6 +53,8 @@ pub(crate) struct TableWrite {
     pub(crate) catalog: Arc<Preview>,
     /// Set by [`Self::rules`].
     pub(super) rules: Option<Rules>,
+    /// Whether all rows in `changes` have been admitted.
+    is_admitted: bool,
     /// Set while the target is only what a leader has applied, without a read index.
     pub(crate) leadership: Option<Leadership>,
     pub(crate) upload: Upload,
@@ -81,6 +83,7 @@ impl TableWrite {
             new_keys: None,
             catalog: Arc::default(),
             rules: None,
+            is_admitted: false,
             leadership: None,
             upload: Upload::new(tables, caller),
             key_upload: None,
@@ -100,11 +103,13 @@ impl TableWrite {
     /// Adds rows, in memory.
     pub(crate) fn push(&mut self, rows: Checked<RecordBatch>) {
         self.changes.rows.push(rows.into_inner());
+        self.is_admitted = false;
     }
 
     /// Adds rows, and spills them if they are many.
     pub(crate) async fn add(&mut self, tables: &Tables, rows: Checked<Spool>) -> Result<(), Error> {
         self.changes.rows.append(rows.into_inner());
+        self.is_admitted = false;
         tables.spill(&mut self.changes.rows).await
     }
 
@@ -138,12 +143,8 @@ impl TableWrite {
     }
 
     /// Checks rows on their way to the log.
-    pub(super) async fn admit(
-        &mut self,
-        tables: &Tables,
-        rows: &[RecordBatch],
-    ) -> Result<(), Error> {
-        if rows.is_empty() || self.rules(tables)?.is_empty() {
+    async fn admit(&mut self, tables: &Tables, rows: &[RecordBatch]) -> Result<(), Error> {
+        if rows.is_empty() || self.is_admitted || self.rules(tables)?.is_empty() {
             return Ok(());
         }
         let rules = self.rules.as_mut().expect("they were just read");
@@ -151,6 +152,31 @@ impl TableWrite {
             Arc::make_mut(&mut rules.replaced).extend(keys_of(&self.target.schema, rows)?);
         }
         Box::pin(tables.admit(rules, &self.target, rows)).await
+    }
+
+    /// Admits its rows, unless that is done. They must be in memory.
+    pub(super) async fn admit_all(&mut self, tables: &Tables) -> Result<(), Error> {
+        let rows = self.changes.rows.in_memory().expect("they are few").to_vec();
+        self.admit(tables, &rows).await?;
+        self.is_admitted = true;
+        Ok(())
+    }
+
+    /// Returns the same changes for a combined write. They must be few, and admitted.
+    pub(super) fn admitted_copy(&self, tables: &Tables, caller: &Caller) -> Self {
+        Self {
+            changes: self.changes.clone(),
+            is_upsert: self.is_upsert,
+            rules: self.rules.clone(),
+            is_admitted: true,
+            leadership: self.leadership,
+            ..Self::new(tables, caller, self.target.clone())
+        }
+    }
+
+    /// Returns whether its table has a unique constraint, once rows have been admitted.
+    pub(super) fn has_unique(&self) -> bool {
+        self.rules.as_ref().is_some_and(Rules::has_unique)
     }
 
     /// Refuses a unique value that it repeats or that stays in the table, and makes the commit
@@ -297,7 +323,7 @@ impl TableWrite {
     }
 
     /// Returns the added rows, if they are all in memory and the table loses rows only by key.
-    fn small_rows(&self) -> Option<&[RecordBatch]> {
+    pub(super) fn small_rows(&self) -> Option<&[RecordBatch]> {
         self.changes.rows.in_memory().filter(|_| {
             self.staged_as.is_none() && self.key_upload.is_none() && !self.changes.loses_files()
         })
