@@ -62,6 +62,8 @@ pub(crate) struct State {
     pub(crate) digest: StateDigest,
     /// The last entry that a finished flush covers, and the pointer knows of.
     pub(crate) durable: Option<AppliedEntry>,
+    /// See [`alluvium_state_machine::View::defined_at`].
+    pub(crate) defined_at: Option<AppliedEntry>,
 }
 
 /// What is stored under [`layout::META_STATE`].
@@ -149,7 +151,7 @@ impl Generation {
         let record: StateRecord = codec::decode(&record).map_err(|source| self.corrupt(source))?;
         let (raft, digest) = record;
         let durable = raft.applied;
-        self.state = Mutex::new(State { raft, digest, durable });
+        self.state = Mutex::new(State { raft, digest, durable, defined_at: durable });
         Ok(())
     }
 
@@ -180,6 +182,9 @@ impl Generation {
             }
             if let (Table::Format, VersionWrite::Store(Some(value))) = (at.table, &write) {
                 batch.put(layout::META_FORMAT, format_for(value).to_le_bytes());
+            }
+            if at.table.has_definitions() {
+                self.state().defined_at = raft.applied;
             }
             if recent::is_kept(at.table) {
                 kept.push((at, write));

@@ -302,6 +302,7 @@ impl RocksStore {
         generation.commit(rows, raft, meta.digest)?;
         let flushed = generation.flush()?;
         generation.state().durable = flushed;
+        generation.state().defined_at = meta.applied;
         step(ImportStep::Written);
         let (_, _, found) = digests(&generation)?;
         if found != meta.digest && !Table::ALL.into_iter().any(is_lost_on_install) {

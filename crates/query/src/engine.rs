@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use datafusion::arrow::datatypes::SchemaRef;
+use futures::FutureExt as _;
 use tokio::sync::oneshot;
 
 use alluvium_relations::search::description::{self, IndexInfo, SearchTarget};
@@ -47,13 +48,17 @@ use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::runner;
 use crate::exec::slot::{PoolCell, Slot};
 use crate::exec::stream::{Limits, QueryStream, Running};
+use crate::kept::KeptPart;
 use crate::plan::Planner;
 use crate::plan::session::SharedSession;
+
+use kept::Candidate;
 
 pub(crate) mod activity;
 mod by_key;
 mod caches;
 mod history;
+mod kept;
 mod predicate;
 pub(crate) mod probes;
 mod statements;
@@ -266,7 +271,7 @@ impl QueryEngine {
         sql: impl Into<Statement>,
         request: QueryRequest,
     ) -> Result<QueryStream, Error> {
-        self.run_statement(&sql.into(), request).await
+        self.run_statement(&sql.into(), request).boxed().await
     }
 
     async fn run_statement(
@@ -277,28 +282,34 @@ impl QueryEngine {
         if request.pending.zone.is_some() {
             sql.sql().require_offsets()?;
         }
-        // A lookup does not pay for choosing a pool, unless it has to be planned after all.
-        let filter = self.key_query(sql).filter(|_| !is_monitoring(sql));
-        let chosen = filter.is_none().then(|| self.pool_of(sql));
+        let requester = (request.rights.clone(), request.user.clone());
+        let scope = self.scope(request.at, &request.pending, requester)?;
+        let scope = Arc::new(QueryScope { settings: request.settings.clone(), ..scope });
+        // A kept plan does not pay for choosing a pool, unless it needs a whole one after all.
+        let candidate = self.candidate(sql, &scope).filter(|_| !is_monitoring(sql));
+        let chosen =
+            (!candidate.as_ref().is_some_and(Candidate::has_plan)).then(|| self.pool_of(sql));
         let pool = chosen.unwrap_or(&self.streaming);
         let default = Duration::from_millis(self.config.default_timeout_ms);
         let timeout = request.timeout.unwrap_or(default).min(pool.time_max);
         let mut limits = Limits::new(timeout, request.cancel.cancelled());
-        let requester = (request.rights.clone(), request.user.clone());
-        let scope = self.scope(request.at, &request.pending, requester)?;
-        let scope = Arc::new(QueryScope { settings: request.settings.clone(), ..scope });
         let mut listed = self.list(sql.text(), &request, &scope);
         let memory_bytes = pool.memory_of(&request);
         let mut is_complete = false;
         let started = async {
-            if let Some(rows) = self.select_by_key(sql, filter, &scope).await {
+            if let Some(candidate) = candidate
+                && let Some(rows) = self.run_kept(sql, candidate, pool, &scope).await
+            {
                 is_complete = true;
+                self.count_plan("hit");
                 return Ok(rows);
             }
+            self.count_plan("miss");
             let pool = chosen.unwrap_or_else(|| self.pool_of(sql));
             let (stop, memory) = (scope.stop.clone(), (Arc::clone(&pool.memory), memory_bytes));
             let (tell, planned) = oneshot::channel();
-            let started = self.start(sql.clone(), Arc::clone(&scope), memory, tell);
+            let sql = sql.bound::<KeptPart>().map_or_else(|| sql.clone(), |part| part.unkept(sql));
+            let started = self.start(sql, Arc::clone(&scope), memory, tell);
             runner::start(pool.spawner.as_ref(), stop, planned, started).await
         };
         let started = limits.hold(started).await;

@@ -18,10 +18,13 @@ pub mod engine;
 
 pub mod fuzz;
 
+// The plans that are kept for small statements.
+mod kept;
+
 // DML, DDL, `GRANT` and other changes; prepared statements.
 mod statement;
 
-// The statements that run without a plan of their own.
+// The writes that run without a plan of their own.
 mod keyed;
 
 // From the text of a query to a running plan.

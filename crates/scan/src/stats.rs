@@ -113,11 +113,11 @@ pub struct Share {
 }
 
 /// A position in `datasets`, and the keys to which one scan of that table is limited, if it is.
-type ScanKeys = (usize, Option<Vec<Vec<u8>>>);
+pub type ScanKeys = (usize, Option<Vec<Vec<u8>>>);
 
 /// What an answer was read from: whoever gets it again has read that, too.
 #[derive(Debug, Clone)]
-pub(crate) struct ReadNames {
+pub struct ReadNames {
     datasets: Vec<(DatasetKey, String)>,
     names: Vec<String>,
     scans: Vec<ScanKeys>,
@@ -218,13 +218,17 @@ impl QueryStats {
 
     pub(crate) fn note_repeated(&self, read: &ReadNames) {
         self.is_repeated.store(true, Ordering::Relaxed);
-        let ReadNames { datasets, names, scans } = read.clone();
-        *self.scans.lock().unwrap_or_else(PoisonError::into_inner) = scans;
-        *self.datasets.lock().unwrap_or_else(PoisonError::into_inner) = datasets;
-        *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
+        self.note_read(read, read.scans.clone());
     }
 
-    pub(crate) fn read_names(&self) -> ReadNames {
+    /// Notes the tables and views of a kept plan, and the scans of one run.
+    pub fn note_read(&self, read: &ReadNames, scans: Vec<ScanKeys>) {
+        *self.scans.lock().unwrap_or_else(PoisonError::into_inner) = scans;
+        self.datasets.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&read.datasets);
+        self.names.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&read.names);
+    }
+
+    pub fn read_names(&self) -> ReadNames {
         let datasets = self.datasets.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let names = self.names();
         let scans = self.scans.lock().unwrap_or_else(PoisonError::into_inner).clone();

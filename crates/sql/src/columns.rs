@@ -91,6 +91,11 @@ impl Columns {
         ColumnId(self.columns.len() - 1)
     }
 
+    /// Returns the type of each column.
+    pub fn types(&self) -> impl Iterator<Item = &SqlType> {
+        self.columns.iter().map(|it| &it.sql_type)
+    }
+
     /// Adds a column that the statement cannot name.
     pub(crate) fn hidden(&mut self, name: &str) -> ColumnId {
         self.add(name, SqlType::Unknown, 0)

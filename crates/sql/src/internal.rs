@@ -25,6 +25,8 @@ pub enum Internal {
     DocumentKey { is_by_value: bool },
     /// Its argument, which is stored SQL: the session's order of day and month does not apply.
     Stored,
+    /// Its argument, a literal that a statement of the same shape may replace: see [`crate::slots`].
+    Slot(usize),
     /// A value in the type of a column. An error names the column.
     Assigned(FieldRef),
     /// A value on its way into a `numeric` column without a size. A cast or a quotient may get more

@@ -23,6 +23,7 @@ mod internal;
 pub mod markers;
 pub mod parser;
 mod rel;
+pub mod slots;
 mod sql_type;
 pub mod statement;
 pub mod syntax;

@@ -294,6 +294,19 @@ impl Rel {
         });
     }
 
+    /// As [`Self::each`]. An operator is visited before its inputs.
+    pub(crate) fn each_mut(&mut self, visit: &mut dyn FnMut(&mut Self)) {
+        fn subqueries(value: &mut Expr, visit: &mut dyn FnMut(&mut Rel)) {
+            if let Kind::Subquery(_, rel) = &mut value.kind {
+                rel.each_mut(visit);
+            }
+            value.args.iter_mut().for_each(|it| subqueries(it, visit));
+        }
+        visit(self);
+        self.op.exprs_mut().into_iter().for_each(|it| subqueries(it, visit));
+        self.inputs.iter_mut().for_each(|it| it.each_mut(visit));
+    }
+
     pub(crate) fn size(&self) -> usize {
         let mut operators = 0;
         self.each(&mut |_| operators += 1);

@@ -35,6 +35,7 @@ struct State {
     keys: BTreeMap<(Table, Key), Vec<Version>>,
     raft: RaftRecord,
     digest: StateDigest,
+    defined_at: LogIndex,
 }
 
 impl MemoryStore {
@@ -129,6 +130,10 @@ impl View for MemoryStore {
         Ok(self.with(scan))
     }
 
+    fn defined_at(&self) -> Option<LogIndex> {
+        Some(self.with(|state| state.defined_at))
+    }
+
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {
         Ok(self.with(|state| state.keys.get(&(table, key.clone())).cloned().unwrap_or_default()))
     }
@@ -163,6 +168,9 @@ impl MetaStore for MemoryStore {
         let mut states = self.states.write().unwrap_or_else(PoisonError::into_inner);
         let state = Arc::make_mut(&mut states.current);
         for (at, write) in resolved.writes {
+            if at.table.has_definitions() {
+                state.defined_at = raft.applied.map_or(LogIndex(0), |it| it.index);
+            }
             state.write(at, write);
         }
         state.raft = raft;
@@ -204,6 +212,7 @@ impl MetaStore for MemoryStore {
         })?;
         state.raft = RaftRecord { applied: meta.applied, membership: meta.membership.clone() };
         state.digest = meta.digest;
+        state.defined_at = meta.applied.map_or(LogIndex(0), |it| it.index);
         let state = Arc::new(state);
         let mut states = self.states.write().unwrap_or_else(PoisonError::into_inner);
         *states = States { current: Arc::clone(&state), flushed: state };

@@ -65,6 +65,10 @@ impl<P: Deref<Target: View>> View for OnBranch<P> {
         self.base.cached_files(dataset, at)
     }
 
+    fn defined_at(&self) -> Option<LogIndex> {
+        self.base.defined_at()
+    }
+
     fn branch(&self) -> Option<&str> {
         self.branch.as_deref()
     }

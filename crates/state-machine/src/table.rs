@@ -1,5 +1,6 @@
 //! The keyspace of the metadata: which tables there are.
 
+mod definitions;
 mod key;
 mod row_values;
 

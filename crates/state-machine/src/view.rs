@@ -132,6 +132,12 @@ pub trait View {
         Ok(None)
     }
 
+    /// Returns an index since which no table that [has definitions](Table::has_definitions) has
+    /// changed. It rises before such a change can be read. A view may always return `None`.
+    fn defined_at(&self) -> Option<LogIndex> {
+        None
+    }
+
     /// Returns the branch in which table names are resolved; `None` for the main branch.
     fn branch(&self) -> Option<&str> {
         None

@@ -23,7 +23,7 @@ pub enum Role {
 }
 
 /// Something that a role can be on.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub enum Object {
     /// A dataset, in this life of its name.
     Dataset(DatasetKey),
@@ -32,7 +32,7 @@ pub enum Object {
 }
 
 /// A role on one thing.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Grant {
     /// On what.
     pub object: Object,
@@ -154,7 +154,7 @@ impl AccessChange {
 ///
 /// The default is everything: whoever has a node in their own program can do what they like with it. A server says what those who
 /// call it may do.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Rights {
     everywhere: Option<Role>,
     grants: Arc<[Grant]>,

@@ -77,7 +77,7 @@ impl Node {
         registry.register("queries_running", help, ConstGauge::new(running));
         let help = "Distributed queries that this node coordinated, retried or worked on, and members that declined one";
         registry.register("distributed_queries", help, query.distribution_events());
-        let help = "Lookups in the pinned-file, query result and disk caches, by hit or miss";
+        let help = "Lookups in the plan, pinned-file, query result and disk caches, by hit or miss";
         registry.register("cache_reads", help, query.cache_reads());
         let help = "Bytes in the pinned-file, query result and disk caches";
         registry.register("cache_bytes", help, query.cache_bytes());

@@ -21,8 +21,8 @@ use crate::privileges::Identity;
 use crate::replica::Replica;
 use crate::runtime::tasks::Tasks;
 use crate::sql::held::HeldResults;
-use crate::tables::appender::combiner::Combiner;
 use crate::tables::key_locks::KeyLocks;
+use crate::tables::write::combiner::Combiner;
 
 mod backup;
 mod buckets;

@@ -2,6 +2,7 @@
 
 mod execute;
 mod isolation;
+mod kept_plans;
 mod key_update;
 mod large_writes;
 mod literal_insert;

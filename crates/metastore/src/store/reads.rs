@@ -44,6 +44,10 @@ impl View for RocksStore {
         generation.file_lists.get(generation.as_ref(), dataset, at, applied)
     }
 
+    fn defined_at(&self) -> Option<LogIndex> {
+        Some(LogIndex(index_of(self.generation().ok()?.state().defined_at)))
+    }
+
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {
         self.view(table)?.versions(table, key)
     }

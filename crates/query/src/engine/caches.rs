@@ -19,7 +19,7 @@ impl QueryEngine {
         self
     }
 
-    /// Returns the hits and misses of pinned files, results and the disk cache.
+    /// Returns the hits and misses of kept plans, pinned files, results and the disk cache.
     #[must_use]
     pub fn cache_reads(&self) -> CacheReads {
         let disk = self.disk_cache();
@@ -29,6 +29,11 @@ impl QueryEngine {
             counter.inner().fetch_max(count, Ordering::Relaxed);
         }
         self.cache_reads.clone()
+    }
+
+    /// Counts a query that a kept plan has answered, or one that gets a whole plan.
+    pub(super) fn count_plan(&self, outcome: &'static str) {
+        self.cache_reads.get_or_create(&[("cache", "plans"), ("outcome", outcome)]).inc();
     }
 
     fn disk_cache(&self) -> CacheUsage {

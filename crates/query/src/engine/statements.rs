@@ -8,11 +8,13 @@ use futures::FutureExt as _;
 use alluvium_scan::scope::QueryScope;
 use alluvium_scan::snapshot::uncommitted::Pending;
 use alluvium_scan::sql::Statement;
+use alluvium_scan::table::local_files;
 use alluvium_semantics::cancellation::CancelOnDrop;
 use alluvium_semantics::error::Error;
 use alluvium_types::{Constraint, LogIndex, Rights, Role, Schema};
 
 use super::QueryEngine;
+use crate::kept::Shape;
 use crate::plan::formula::Formula;
 use crate::statement::Change;
 use crate::statement::describe::Described;
@@ -41,7 +43,7 @@ impl QueryEngine {
         at: LogIndex,
         (pending, rights): (&Arc<Pending>, &Rights),
     ) -> Result<Described, Error> {
-        let sql = sql.into();
+        let (sql, defined_at) = (sql.into(), self.view.defined_at());
         let (planner, scope) = (
             Arc::clone(&self.planner),
             Arc::new(QueryScope {
@@ -49,7 +51,8 @@ impl QueryEngine {
                 ..self.scope(at, pending, (rights.clone(), None))?
             }),
         );
-        let key = self.description_key(&sql, &scope);
+        let key = Shape::of(&sql, &scope).filter(|_| !sql.sql().has_word(&local_files::FUNCTIONS));
+        let key = key.map(|it| it.bound_key::<Described>(&self.planner.statements));
         if let Some(described) = key.as_ref().and_then(|key| self.planner.statements.get(key)) {
             return Ok(Described::clone(&described));
         }
@@ -59,8 +62,10 @@ impl QueryEngine {
         let work =
             move || async move { Box::pin(planner.describe(&sql, &scope, memory_bytes)).await };
         let described = self.plan(pool, work).boxed().await?;
-        if let Some((key, columns)) = key.zip(described.columns.as_ref()) {
-            let bytes = columns.fields().size() + size_of_val(&*described.parameters);
+        // Some definitions have no versions, so it may have read a later one.
+        if let Some(key) = key.filter(|_| self.view.defined_at() == defined_at) {
+            let columns = described.columns.as_ref().map_or(0, |it| it.fields().size());
+            let bytes = columns + size_of_val(&*described.parameters);
             self.planner.statements.put(key, described.clone(), bytes);
         }
         Ok(described)
@@ -98,6 +103,9 @@ impl QueryEngine {
             sql.sql().require_offsets()?;
         }
         let pool = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
+        if let Some(change) = self.kept_change(&sql, pool, &scope).boxed().await {
+            return Ok(change);
+        }
         let _stop = CancelOnDrop(scope.stop.clone());
         self.plan(pool, move || async move {
             Box::pin(planner.change(&sql, sql.sql().parse()?, &scope, memory_bytes)).await

@@ -1,18 +1,13 @@
 //! The table of a statement and the equalities of its `WHERE` clause.
 
-use std::sync::Arc;
-
 use datafusion::arrow::datatypes::DataType as ArrowType;
 use datafusion::sql::sqlparser::ast::{
-    self, BinaryOperator, CastKind, DataType as SqlType, Expr, Query, SetExpr, TableWithJoins,
-    Value,
+    BinaryOperator, CastKind, DataType as SqlType, Expr, TableWithJoins,
 };
 
 use alluvium_rows::formatted::canonical_text;
-use alluvium_scan::sql::Statement;
-use alluvium_semantics::error::Error;
-use alluvium_sql::parser::{Constant, Sql, Template};
-use alluvium_sql::syntax::{Relation, exact, has_subquery, precedence};
+use alluvium_sql::parser::{Constant, Template};
+use alluvium_sql::syntax::{Relation, exact, precedence};
 use alluvium_types::{DataType, KeyValue, Schema, TextFormat, encode_key};
 
 use super::names::{self, Name};
@@ -23,8 +18,6 @@ struct Equality {
     column: Name,
     slot: usize,
     cast: Option<Cast>,
-    /// Its position among the conditions of the clause.
-    position: usize,
 }
 
 /// The casts that can leave a key as it is.
@@ -46,13 +39,6 @@ pub(crate) struct KeyFilter {
     pub(super) conditions: usize,
 }
 
-/// The one key that a statement reads.
-pub(crate) struct NamedKey {
-    pub(crate) encoded: Vec<u8>,
-    /// The slots that have its values, ascending.
-    pub(crate) slots: Vec<usize>,
-}
-
 /// Returns the operands of the outermost `AND`s of a condition, from left to right.
 fn conjuncts(condition: &mut Expr) -> Vec<&mut Expr> {
     precedence::restore(condition);
@@ -70,7 +56,7 @@ fn conjuncts(condition: &mut Expr) -> Vec<&mut Expr> {
 }
 
 impl Equality {
-    fn of(position: usize, condition: &Expr) -> Option<Self> {
+    fn of(condition: &Expr) -> Option<Self> {
         let Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = condition else { return None };
         let (value, cast) = match right.as_ref() {
             Expr::Cast {
@@ -91,7 +77,7 @@ impl Equality {
             }
             _ => (right, None),
         };
-        Some(Self { column: names::column(left)?, slot: Template::slot(value)?, cast, position })
+        Some(Self { column: names::column(left)?, slot: Template::slot(value)?, cast })
     }
 
     /// Returns its value, if a column of this type is compared with exactly that.
@@ -124,22 +110,9 @@ impl Equality {
 }
 
 impl KeyFilter {
-    /// Matches a query of one table. Only a planned query records its row locks.
-    pub(super) fn of_query(query: Query) -> Option<Self> {
-        let SetExpr::Select(select) = *query.body else { return None };
-        let [from] = &select.from[..] else { return None };
-        let is_plain = query.with.is_none()
-            && query.locks.is_empty()
-            && !has_subquery(&select)
-            && !has_subquery(&query.order_by)
-            && !has_subquery(&query.limit_clause)
-            && !has_subquery(&query.fetch);
-        Self::of(from, select.selection.clone().filter(|_| is_plain)?)
-    }
-
     pub(super) fn of(from: &TableWithJoins, mut condition: Expr) -> Option<Self> {
         let ((table, alias), all) = (names::table(from)?, conjuncts(&mut condition));
-        let equalities = all.iter().enumerate().filter_map(|(nth, it)| Equality::of(nth, it));
+        let equalities = all.iter().filter_map(|it| Equality::of(it));
         Some(Self { table, alias, equalities: equalities.collect(), conditions: all.len() })
     }
 
@@ -149,34 +122,16 @@ impl KeyFilter {
     }
 
     /// Returns the key, if each of its columns equals an integer, a text or a UUID.
-    pub(crate) fn key(&self, schema: &Schema, constants: &[Constant]) -> Option<NamedKey> {
-        let (mut encoded, mut slots) = (Vec::new(), Vec::new());
+    pub(crate) fn key(&self, schema: &Schema, constants: &[Constant]) -> Option<Vec<u8>> {
+        let mut encoded = Vec::new();
         for field in schema.key_fields() {
             let is_it = |it: &&Equality| {
                 it.column.name == field.name && self.position(&it.column, schema).is_some()
             };
             let equality = self.equalities.iter().find(is_it)?;
             encode_key([equality.key_value(&field.data_type, constants)?], &mut encoded);
-            slots.push(equality.slot);
         }
-        slots.sort_unstable();
-        (!slots.is_empty()).then_some(NamedKey { encoded, slots })
-    }
-
-    /// Returns a query of its template with `TRUE` for the equalities of some slots.
-    pub(crate) fn without(&self, sql: &Sql, slots: &[usize]) -> Result<Statement, Error> {
-        let ast::Statement::Query(mut query) = sql.query()?.body else {
-            unreachable!("its template is a query")
-        };
-        let SetExpr::Select(select) = query.body.as_mut() else {
-            unreachable!("its template is a SELECT")
-        };
-        let mut all = select.selection.as_mut().map(conjuncts).unwrap_or_default();
-        assert!(all.len() == self.conditions, "a slot has changed the structure of a query");
-        for equality in self.equalities.iter().filter(|it| slots.contains(&it.slot)) {
-            *all[equality.position] = Expr::value(Value::Boolean(true));
-        }
-        Ok(Sql::of_tree(Arc::clone(sql.text()), *query).into())
+        Some(encoded).filter(|it| !it.is_empty())
     }
 
     pub(super) fn position(&self, column: &Name, schema: &Schema) -> Option<usize> {

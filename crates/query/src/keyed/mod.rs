@@ -1,5 +1,5 @@
-//! The statements that run without a plan of their own: a query or an `UPDATE` of one key, and an
-//! `INSERT` of constants (ADR 0052).
+//! The writes that run without a plan of their own: an `UPDATE` of one key, and an `INSERT` of
+//! constants (ADR 0052).
 //!
 //! The tree of a template is matched once, and its pattern is cached (ADR 0096). Nothing here
 //! reports an error: whatever does not match, or the binder might read differently, is left to the
@@ -13,7 +13,7 @@ use datafusion::sql::sqlparser::ast;
 
 use alluvium_scan::cache::statements::{Key, StatementCache};
 use alluvium_scan::sql::Statement;
-use alluvium_sql::parser::{self, ParsedQuery, Template};
+use alluvium_sql::parser::{self, Template};
 
 mod filter;
 mod insert;
@@ -21,7 +21,7 @@ mod names;
 mod update;
 mod values;
 
-pub(crate) use filter::{KeyFilter, NamedKey};
+pub(crate) use filter::KeyFilter;
 use insert::InsertPattern;
 pub use insert::LiteralInsert;
 pub use update::KeyUpdate;
@@ -39,7 +39,6 @@ pub enum KeyWrite {
 /// What the statements of one template do, in terms of its slots.
 #[derive(Clone)]
 enum Pattern {
-    Query(Arc<KeyFilter>),
     Insert(Arc<InsertPattern>),
     Update(Arc<UpdatePattern>),
 }
@@ -57,12 +56,6 @@ impl Pattern {
 
     fn of_tree(tree: parser::Statement) -> Option<Self> {
         match tree {
-            parser::Statement::Query(query) => match *query {
-                ParsedQuery { explain: None, body: ast::Statement::Query(query) } => {
-                    KeyFilter::of_query(*query).map(Arc::new).map(Self::Query)
-                }
-                _ => None,
-            },
             parser::Statement::Write(write) => match *write {
                 ast::Statement::Insert(it) => {
                     InsertPattern::of(&it).map(Arc::new).map(Self::Insert)
@@ -75,19 +68,12 @@ impl Pattern {
     }
 }
 
-/// Returns the filter of a query of one table.
-pub(crate) fn filter_of(template: &Template<'_>, cache: &StatementCache) -> Option<Arc<KeyFilter>> {
-    let Pattern::Query(filter) = Pattern::of(template, cache)? else { return None };
-    Some(filter)
-}
-
 impl KeyWrite {
     pub(crate) fn of(sql: &Statement, cache: &StatementCache) -> Option<Self> {
         let template = sql.written()?.template().filter(|it| !it.constants.is_empty())?;
         match Pattern::of(&template, cache)? {
             Pattern::Insert(it) => Some(Self::Insert(LiteralInsert::new(it, template.constants))),
             Pattern::Update(it) => KeyUpdate::new(it, template.constants).map(Self::Update),
-            Pattern::Query(_) => None,
         }
     }
 }

@@ -100,7 +100,7 @@ impl KeyUpdate {
     #[must_use]
     pub fn key(&self, schema: &Schema) -> Option<Vec<u8>> {
         let key = self.filter().key(schema, &self.constants)?;
-        (key.slots.len() == self.filter().conditions).then_some(key.encoded)
+        (schema.key_columns.len() == self.filter().conditions).then_some(key)
     }
 
     /// Returns the new version of a whole row. Its values still have to be assigned to the columns'

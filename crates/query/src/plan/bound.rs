@@ -1,4 +1,4 @@
-//! A plan of a bound write. It holds no snapshot, so the engine can run it over several (ADR 0093).
+//! A bound query, mostly of a write. It holds no snapshot, so the engine can run it over several (ADR 0093).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,15 +6,17 @@ use std::sync::Arc;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::ExplainOption;
+use datafusion::sql::sqlparser::ast::Query;
 
-use alluvium_relations::lower::{self, Lowered, Origin};
+use alluvium_relations::lower::{self, Lowered, Origin, SessionCatalog};
 use alluvium_relations::schemas;
 use alluvium_scan::scope::QueryScope;
 use alluvium_scan::snapshot::DatasetAt;
 use alluvium_scan::snapshot::uncommitted::IntermediateTable;
 use alluvium_scan::sql::{Part, Statement};
+use alluvium_semantics::mode::SqlMode;
 use alluvium_sql::statement::Plan;
-use alluvium_sql::{Columns, Op};
+use alluvium_sql::{Bound, Columns, Op, Reading, bind_query};
 
 /// What the plans of one statement have in common.
 pub(crate) struct Binding {
@@ -33,7 +35,33 @@ pub(crate) struct BoundQuery {
     pub(crate) explain: Option<ExplainOption>,
 }
 
+impl std::fmt::Debug for BoundQuery {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.plan.fmt(f)
+    }
+}
+
 impl BoundQuery {
+    /// Binds a query whose names are resolved, and which locks no rows.
+    pub(crate) fn of(query: &Query, state: &SessionState) -> PlanResult<Self> {
+        let mut catalog = SessionCatalog::new(state);
+        let options = lower::options(&SqlMode::of(state), Reading::AsWritten);
+        let Bound { rel, columns, .. } =
+            bind_query(query, &mut catalog, options).map_err(lower::from_binder)?;
+        let binding =
+            Binding { columns, origins: catalog.into_origins(), intermediates: BTreeMap::new() };
+        Ok(Self {
+            plan: Plan { rel, lock: None },
+            binding: binding.into(),
+            locked: None,
+            explain: None,
+        })
+    }
+
+    pub(crate) fn calls_table_function(&self) -> bool {
+        self.tables().into_iter().any(|table| self.binding.origins[table].name().is_none())
+    }
+
     /// Returns the numbers of the tables that it reads.
     fn tables(&self) -> Vec<usize> {
         let mut tables = Vec::new();

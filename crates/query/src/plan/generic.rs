@@ -21,7 +21,6 @@ use alluvium_sql::parser::Sql;
 
 use super::Planner;
 use super::cacheability::is_repeatable;
-use super::row_plan::is_column;
 
 /// It bounds the depth of a cached plan, which is dropped on an ordinary stack.
 const TOKENS_MAX: usize = 400;
@@ -107,6 +106,14 @@ fn searched_table(plan: &LogicalPlan) -> PlanResult<Option<Arc<dyn TableSource>>
     })?;
     let fits = walk == TreeNodeRecursion::Continue && is_repeatable(plan)?;
     Ok(source.filter(|_| fits))
+}
+
+fn is_column(expr: &Expr) -> bool {
+    if let Expr::Alias(alias) = expr {
+        is_column(&alias.expr)
+    } else {
+        matches!(expr, Expr::Column(_))
+    }
 }
 
 fn replace_calls(

@@ -52,7 +52,6 @@ pub(crate) mod formula;
 mod generic;
 mod point_lookup;
 pub(crate) mod row_locks;
-pub(crate) mod row_plan;
 pub(crate) mod session;
 mod shared_filters;
 mod text_filters;

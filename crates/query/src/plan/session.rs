@@ -124,6 +124,13 @@ impl SharedSession {
         self.template.aggregate_functions().contains_key(function)
     }
 
+    /// Returns whether a function is the same in a query's session as in all others.
+    pub(crate) fn is_shared(&self, function: &str, state: &SessionState) -> bool {
+        let [own, shared] =
+            [state, &self.template].map(|it| it.scalar_functions().get(function).map(Arc::as_ptr));
+        own == shared
+    }
+
     /// Returns a session without tables, and without the functions that depend on a user.
     pub(crate) fn bare(&self) -> SessionState {
         self.template.clone()

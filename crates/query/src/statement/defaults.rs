@@ -38,8 +38,8 @@ pub struct Defaults {
     columns: Vec<String>,
     /// For each of those, whether it holds dates.
     dates: Vec<bool>,
-    /// Its parameter is the number of rows.
-    query: Option<Statement>,
+    /// The query for one row, and that whose parameter is the number of rows.
+    queries: Option<[Statement; 2]>,
     /// The columns that take the next value of a sequence, which needs no query.
     sequences: Vec<(String, SequenceId)>,
     has_call: bool,
@@ -79,9 +79,13 @@ impl Defaults {
             items.push(compose("{} AS {}", [Fragment::expr(value), Fragment::name(field.name())]));
         }
         if !items.is_empty() {
-            let query = compose("SELECT {} FROM generate_series(1, $1)", [Fragment::list(items)]);
-            let query = Sql::of_tree("(the defaults of new rows)".into(), query.into_query());
-            found.query = Some(query.into());
+            let items = Fragment::list(items);
+            let one = compose("SELECT {}", [items.clone()]);
+            let many = compose("SELECT {} FROM generate_series(1, $1)", [items]);
+            let statement = |it: Fragment| {
+                Sql::of_tree("(the defaults of new rows)".into(), it.into_query()).into()
+            };
+            found.queries = Some([one, many].map(statement));
         }
         Ok(found)
     }
@@ -130,7 +134,12 @@ impl Defaults {
     /// Returns the query that evaluates them for so many rows, if there are any.
     #[must_use]
     pub fn query(&self, rows: usize) -> Option<Statement> {
-        Some(self.query.as_ref()?.with_values(vec![Some(Literal::Integer(rows.try_into().ok()?))]))
+        let ([one, many], rows) = (self.queries.as_ref()?, rows.try_into().ok()?);
+        Some(if rows == 1 {
+            one.clone()
+        } else {
+            many.with_values(vec![Some(Literal::Integer(rows))])
+        })
     }
 }
 

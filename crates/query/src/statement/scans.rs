@@ -8,8 +8,7 @@ use datafusion::sql::sqlparser::ast::{Expr, Value};
 use alluvium_relations::changes::cursor::FeedCursor;
 use alluvium_relations::identity::table_reference;
 use alluvium_scan::sql::Statement;
-use alluvium_sql::parser::{Fragment, compose};
-use alluvium_sql::syntax::calls::text;
+use alluvium_sql::parser::{Fragment, Literal, compose};
 use alluvium_sql::syntax::{Version, VersionedName, exact, quoted};
 use alluvium_types::{DatasetKey, LogIndex};
 
@@ -18,6 +17,8 @@ use alluvium_types::{DatasetKey, LogIndex};
 pub struct Scan {
     source: Fragment,
     conditions: Vec<Fragment>,
+    /// The values of the conditions, as parameters, so that its plan can be kept.
+    values: Vec<Option<Literal>>,
 }
 
 /// A long number is a `bigint` in every dialect.
@@ -27,7 +28,7 @@ fn index(at: LogIndex) -> Fragment {
 
 impl Scan {
     fn of(source: Fragment) -> Self {
-        Self { source, conditions: Vec::new() }
+        Self { source, conditions: Vec::new(), values: Vec::new() }
     }
 
     /// The rows of the table with this stored name, whatever the search path is.
@@ -61,7 +62,7 @@ impl Scan {
 
     /// Keeps the rows in which a column has one of some values.
     pub fn having(self, column: &str, values: &[&str]) -> Self {
-        self.within(column, values.iter().map(|it| text(it)).collect())
+        self.within(column, values.iter().map(|it| Literal::Text((*it).to_owned())).collect())
     }
 
     /// Keeps at least the rows in which a column has one of some values, which are not NULL.
@@ -72,10 +73,10 @@ impl Scan {
                 .ok()
                 .filter(|_| is_number || values.data_type().is_string())?;
             let literal = |value: &str| match is_number {
-                true => Expr::value(Value::Number(value.to_owned(), false)),
-                false => text(value),
+                true => value.parse().ok().map(Literal::Integer),
+                false => Some(Literal::Text(value.to_owned())),
             };
-            Some(Vec::from_iter(texts.as_string::<i32>().iter().flatten().map(literal)))
+            texts.as_string::<i32>().iter().flatten().map(literal).collect::<Option<Vec<_>>>()
         };
         let list = values.iter().map(literals).collect::<Option<Vec<_>>>().map(|it| it.concat());
         match list.filter(|it| !it.is_empty()) {
@@ -84,7 +85,10 @@ impl Scan {
         }
     }
 
-    fn within(mut self, column: &str, list: Vec<Expr>) -> Self {
+    fn within(mut self, column: &str, values: Vec<Literal>) -> Self {
+        let numbers = (1 + self.values.len()..).take(values.len());
+        let list = numbers.map(|it| Expr::value(Value::Placeholder(format!("${it}")))).collect();
+        self.values.extend(values.into_iter().map(Some));
         let expr = Expr::Identifier(exact(column)).into();
         self.conditions.push(Fragment::expr(Expr::InList { expr, list, negated: false }));
         self
@@ -107,6 +111,6 @@ impl Scan {
             .then(|| compose(" WHERE {}", [Fragment::join(" AND ", self.conditions)]));
         let query =
             compose("SELECT {} FROM {}{}", [items, self.source, filter.unwrap_or_default()]);
-        query.into_internal_query().into()
+        query.into_internal_query().with_values(self.values).into()
     }
 }

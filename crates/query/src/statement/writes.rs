@@ -19,6 +19,7 @@ use alluvium_scan::sql::Statement;
 use alluvium_sql::statement::{Action, ActionKind};
 
 use super::Change;
+pub(crate) use names::recorded_predicate;
 
 /// Rows to be added.
 #[derive(Debug, Clone, PartialEq, Eq)]

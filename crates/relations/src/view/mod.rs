@@ -9,11 +9,12 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema as ArrowSchema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
+use datafusion::common::tree_node::TreeNode as _;
 use datafusion::common::{Column, DFSchema};
 use datafusion::datasource::TableType;
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
-use datafusion::logical_expr::{Expr, Operator, TableProviderFilterPushDown, binary_expr};
+use datafusion::logical_expr::{Cast, Expr, Operator, TableProviderFilterPushDown, binary_expr};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
 
@@ -23,7 +24,7 @@ use alluvium_scan::scope::QueryScope;
 use alluvium_scan::snapshot::DatasetAt;
 use alluvium_scan::sql::Statement;
 use alluvium_scan::table::DatasetTable;
-use alluvium_semantics::corrections::guarded_filter;
+use alluvium_semantics::corrections::{guarded_filter, is_slotted, slot_of};
 use alluvium_semantics::error::Error;
 use alluvium_semantics::mode::SqlMode;
 use alluvium_state_machine::catalog::ColumnUses;
@@ -43,7 +44,7 @@ pub mod query;
 pub mod redaction;
 pub mod settings;
 
-use redaction::{Shown, ViewExec};
+use redaction::{Redactor, Shown, ViewExec};
 pub use redaction::{redaction, redaction_clause};
 
 /// A view over its base at an index.
@@ -285,11 +286,20 @@ pub fn stored_format(table: &dyn TableProvider, column: &str) -> Option<TextForm
 /// Returns a condition over the sources of its columns, if it cannot fail and compares only columns
 /// that have one. Anything else could reveal rows and values that a view hides.
 fn leakproof(condition: &Expr, source_of: &dyn Fn(String) -> Option<String>) -> Option<Expr> {
-    let column = |expr: &Expr| {
+    let plain = |expr: &Expr| {
         let Expr::Column(column) = expr else { return None };
         Some(Expr::Column(Column::from_name(source_of(column.name.clone())?)))
     };
-    let is_literal = |expr: &Expr| matches!(expr, Expr::Literal(..));
+    // Beside a slot, the optimizer leaves the cast of a column. A kept plan shows no error.
+    let has_slot = matches!(condition.exists(|it| Ok(slot_of(it).is_some())), Ok(true));
+    let column = |expr: &Expr| {
+        let Expr::Cast(it) = expr else { return plain(expr) };
+        let is_wider =
+            it.field.data_type().is_integer() || *it.field.data_type() == DataType::Utf8View;
+        let below = plain(&it.expr).filter(|_| has_slot && is_wider)?;
+        Some(Expr::Cast(Cast::new_from_field(below.into(), Arc::clone(&it.field))))
+    };
+    let is_literal = |expr: &Expr| matches!(expr, Expr::Literal(..)) || is_slotted(expr);
     #[expect(clippy::wildcard_enum_match_arm, reason = "few expressions cannot fail")]
     match condition {
         Expr::BinaryExpr(binary) if is_comparison(binary.op) => {
@@ -355,14 +365,24 @@ impl TableProvider for ViewTable {
     delegate_scan!(ViewTable);
 }
 
+/// A scan of a view, in terms of its base.
+pub struct Expansion {
+    /// The columns of the base that it reads.
+    pub read: Vec<usize>,
+    /// The filters for the scan of the base.
+    pub filters: Vec<Expr>,
+    /// The view's own condition, which is among them.
+    pub filter: Option<Expr>,
+    pub redactor: Redactor,
+}
+
 impl ViewTable {
-    async fn plan_scan(
+    pub fn expand(
         &self,
-        state: &dyn Session,
+        planner: &SessionState,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
-        _limit: Option<usize>,
-    ) -> PlanResult<Arc<dyn ExecutionPlan>> {
+    ) -> PlanResult<Expansion> {
         let (columns, base) = (&self.record.definition.columns, self.base.schema());
         let wanted = projection.cloned().unwrap_or_else(|| (0..columns.len()).collect());
         let mut read: Vec<usize> = Vec::new();
@@ -380,15 +400,12 @@ impl ViewTable {
         });
         let shown: Vec<Shown> = shown.collect::<PlanResult<_>>()?;
         let mut below: Vec<Expr> = filters.iter().filter_map(|filter| self.below(filter)).collect();
-        let source = self.searching.as_ref().filter(|_| below.len() == filters.len());
         let filter = match &self.record.definition.filter {
             None => None,
             Some(filter) => {
                 for column in &filter.columns {
                     place(column)?;
                 }
-                let planner = state.as_any().downcast_ref::<SessionState>();
-                let planner = planner.expect("queries are planned by DataFusion's own session");
                 // The settings of a reader must not decide which rows they see.
                 let (rules, text) = Rules::of_stored(&filter.predicate);
                 let mode = SqlMode::from(rules);
@@ -403,14 +420,34 @@ impl ViewTable {
                 Some(filter)
             }
         };
-        let mut input = source.unwrap_or(&self.base).scan(state, Some(&read), &below, None).await?;
+        let (schema, hash_key) = (Arc::new(self.arrow.project(&wanted)?), self.record.hash_key);
+        Ok(Expansion {
+            read,
+            filters: below,
+            filter,
+            redactor: Redactor { hash_key, shown, schema },
+        })
+    }
+
+    async fn plan_scan(
+        &self,
+        state: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+        _limit: Option<usize>,
+    ) -> PlanResult<Arc<dyn ExecutionPlan>> {
+        let planner = state.as_any().downcast_ref::<SessionState>();
+        let planner = planner.expect("queries are planned by DataFusion's own session");
+        let Expansion { read, filters: below, filter, redactor } =
+            self.expand(planner, projection, filters)?;
+        let sees_all = filters.iter().all(|it| self.below(it).is_some());
+        let source = self.searching.as_ref().filter(|_| sees_all).unwrap_or(&self.base);
+        let mut input = source.scan(state, Some(&read), &below, None).await?;
         if let Some(filter) = filter {
             let schema = DFSchema::try_from(input.schema())?;
             let filter = state.create_physical_expr(filter, &schema)?;
             input = Arc::new(FilterExec::try_new(filter, input)?);
         }
-        let arrow = Arc::new(self.arrow.project(&wanted)?);
-        let (name, key) = (self.name.clone(), self.record.hash_key);
-        Ok(Arc::new(ViewExec::new((name, key), input, shown, arrow)))
+        Ok(Arc::new(ViewExec::new(self.name.clone(), input, redactor)))
     }
 }

@@ -28,7 +28,7 @@ use alluvium_sql::{Options, Reading, SqlType};
 use alluvium_types::DatasetName;
 
 use super::leakproof;
-use super::redaction::{Shown, ViewExec};
+use super::redaction::{Redactor, Shown, ViewExec};
 use super::settings::in_mode;
 use crate::lower::{self, Lowered};
 
@@ -120,6 +120,22 @@ impl TableProvider for QueryViewTable {
 }
 
 impl QueryViewTable {
+    /// Returns its plan for a scan, with the filters that may be evaluated within it.
+    pub fn narrowed(
+        &self,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+    ) -> PlanResult<LogicalPlan> {
+        let schema = self.schema();
+        let wanted = projection.cloned().unwrap_or_else(|| (0..schema.fields().len()).collect());
+        let mut plan = LogicalPlanBuilder::from(self.plan.clone());
+        for filter in filters {
+            plan = plan.filter(unnormalize_col(filter.clone()))?;
+        }
+        let column = |place: &usize| Expr::Column(Column::from_name(schema.field(*place).name()));
+        plan.project(wanted.iter().map(column))?.build()
+    }
+
     async fn plan_scan(
         &self,
         state: &dyn Session,
@@ -131,18 +147,14 @@ impl QueryViewTable {
         let state = state.expect("queries are planned by DataFusion's own session");
         let state = in_mode(state, &self.mode);
         let state: &SessionState = &state;
-        let schema = self.schema();
-        let wanted = projection.cloned().unwrap_or_else(|| (0..schema.fields().len()).collect());
-        let mut plan = LogicalPlanBuilder::from(self.plan.clone());
-        for filter in filters {
-            plan = plan.filter(unnormalize_col(filter.clone()))?;
-        }
-        let column = |place: &usize| Expr::Column(Column::from_name(schema.field(*place).name()));
-        let plan =
-            lower::inlining::optimize(plan.project(wanted.iter().map(column))?.build()?, state)?;
+        let plan = lower::inlining::optimize(self.narrowed(projection, filters)?, state)?;
         let input = state.query_planner().create_physical_plan(&plan, state).await?;
-        let shown = (0..wanted.len()).map(|source| Shown { source, redaction: None }).collect();
-        let schema = Arc::new(schema.project(&wanted)?);
-        Ok(Arc::new(ViewExec::new((self.name.clone(), [0; 32]), input, shown, schema)))
+        let schema = match projection {
+            Some(wanted) => Arc::new(self.schema().project(wanted)?),
+            None => self.schema(),
+        };
+        let shown = (0..schema.fields().len()).map(|source| Shown { source, redaction: None });
+        let redactor = Redactor { hash_key: [0; 32], shown: shown.collect(), schema };
+        Ok(Arc::new(ViewExec::new(self.name.clone(), input, redactor)))
     }
 }

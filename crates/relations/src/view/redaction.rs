@@ -39,30 +39,52 @@ pub(super) struct Shown {
     pub(super) redaction: Option<Redaction>,
 }
 
+/// Makes the columns that a view shows from the rows below it.
+#[derive(Clone)]
+pub struct Redactor {
+    pub(super) hash_key: [u8; 32],
+    pub(super) shown: Vec<Shown>,
+    pub(super) schema: SchemaRef,
+}
+
+impl Redactor {
+    pub fn show(&self, batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+        let show = |it: &Shown| redacted(batch.column(it.source), it.redaction, &self.hash_key);
+        let values = self.shown.iter().map(show).collect::<Result<_, _>>()?;
+        let rows = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+        RecordBatch::try_new_with_options(Arc::clone(&self.schema), values, &rows)
+    }
+}
+
+/// It omits the key.
+impl fmt::Debug for Redactor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.shown.fmt(f)
+    }
+}
+
 /// Shows rows as a view does.
 pub(super) struct ViewExec {
     view: DatasetName,
-    hash_key: [u8; 32],
     input: Arc<dyn ExecutionPlan>,
-    shown: Vec<Shown>,
+    redactor: Redactor,
     properties: Arc<PlanProperties>,
 }
 
 impl ViewExec {
     pub(super) fn new(
-        (view, hash_key): (DatasetName, [u8; 32]),
+        view: DatasetName,
         input: Arc<dyn ExecutionPlan>,
-        shown: Vec<Shown>,
-        schema: SchemaRef,
+        redactor: Redactor,
     ) -> Self {
         let parts = input.output_partitioning().partition_count();
         let properties = Arc::new(PlanProperties::new(
-            EquivalenceProperties::new(schema),
+            EquivalenceProperties::new(Arc::clone(&redactor.schema)),
             Partitioning::UnknownPartitioning(parts),
             input.pipeline_behavior(),
             input.boundedness(),
         ));
-        Self { view, hash_key, input, shown, properties }
+        Self { view, input, redactor, properties }
     }
 }
 
@@ -76,7 +98,7 @@ impl fmt::Debug for ViewExec {
 impl DisplayAs for ViewExec {
     fn fmt_as(&self, _format: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let schema = self.schema();
-        let columns = schema.fields().iter().zip(&self.shown);
+        let columns = schema.fields().iter().zip(&self.redactor.shown);
         let redacted = columns.filter(|(_, shown)| shown.redaction.is_some());
         let redacted: Vec<&str> = redacted.map(|(field, _)| field.name().as_str()).collect();
         write!(f, "ViewExec: view={}, redacted=[{}]", self.view, redacted.join(", "))
@@ -101,8 +123,7 @@ impl ExecutionPlan for ViewExec {
         children: Vec<Arc<dyn ExecutionPlan>>,
     ) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let [input] = <[_; 1]>::try_from(children).expect("a view is over one plan");
-        let name = (self.view.clone(), self.hash_key);
-        Ok(Arc::new(Self::new(name, input, self.shown.clone(), self.schema())))
+        Ok(Arc::new(Self::new(self.view.clone(), input, self.redactor.clone())))
     }
 
     fn execute(
@@ -113,20 +134,10 @@ impl ExecutionPlan for ViewExec {
         let view = self.view.to_string();
         let rows = self.input.execute(partition, context)?;
         let rows = rows.map_err(move |error| sanitized(&view, error));
-        let (schema, shown, key) = (self.schema(), self.shown.clone(), self.hash_key);
-        let show = {
-            let schema = Arc::clone(&schema);
-            move |batch: RecordBatch| {
-                let values = shown
-                    .iter()
-                    .map(|column| redacted(batch.column(column.source), column.redaction, &key));
-                let values = values.collect::<Result<Vec<_>, ArrowError>>()?;
-                let rows = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-                Ok(RecordBatch::try_new_with_options(Arc::clone(&schema), values, &rows)?)
-            }
-        };
-        let shown = rows.and_then(move |batch| std::future::ready(show(batch)));
-        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, shown)))
+        let redactor = self.redactor.clone();
+        let shown = rows
+            .and_then(move |batch| std::future::ready(redactor.show(&batch).map_err(Into::into)));
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), shown)))
     }
 }
 

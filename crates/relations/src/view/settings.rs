@@ -39,7 +39,7 @@ pub fn install(mode: &SqlMode, state: &mut SessionState) {
 }
 
 /// Returns the session of a reader with the settings of a view.
-pub(super) fn in_mode<'a>(state: &'a SessionState, mode: &SqlMode) -> Cow<'a, SessionState> {
+pub fn in_mode<'a>(state: &'a SessionState, mode: &SqlMode) -> Cow<'a, SessionState> {
     let mut state = Cow::Borrowed(state);
     if SqlMode::of(&state) != *mode {
         install(mode, state.to_mut());

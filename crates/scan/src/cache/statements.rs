@@ -1,8 +1,8 @@
 //! The statement cache: what was made of a statement, for all that differ from it only in some
 //! constants (ADR 0096).
 //!
-//! An entry never becomes wrong: its key has all that it depends on, such as the version of a
-//! table's columns. Each use resolves the table's name and checks the privileges first.
+//! An entry never becomes wrong: its key has all that it depends on, such as the last change of a
+//! definition and the user's privileges.
 
 use std::any::{Any, TypeId};
 use std::hash::{Hash, Hasher};
@@ -45,6 +45,22 @@ impl<T: Any> Key<T> {
     }
 }
 
+impl<T> Key<T> {
+    /// Begins the key of something else that depends on all that this one has.
+    #[must_use]
+    pub fn derived<U: Any>(&self) -> Key<U> {
+        let mut key = Key::<U>::default();
+        key.bytes.extend_from_slice(&self.bytes);
+        key
+    }
+}
+
+impl<T> Clone for Key<T> {
+    fn clone(&self) -> Self {
+        Self { bytes: self.bytes.clone(), value: PhantomData }
+    }
+}
+
 impl<T> Hasher for Key<T> {
     fn write(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
@@ -57,7 +73,7 @@ impl<T> Hasher for Key<T> {
 
 type Entries = Cache<Vec<u8>, Arc<dyn Any + Send + Sync>>;
 
-/// The patterns of templates, compiled lookups, descriptions and generic plans.
+/// The patterns of templates, kept plans, descriptions and generic plans.
 pub struct StatementCache {
     // Held for one operation of the cache.
     entries: Mutex<Entries>,

@@ -157,28 +157,47 @@ impl OpenFile<'_> {
             found.extend(self.layout.narrow.iter().copied().zip(narrow));
             columns.retain(|it| !self.layout.narrow.contains(it));
         }
-        let mut values = vec![Vec::new(); columns.len()];
-        for row in rows.iter().filter(|_| !columns.is_empty()) {
-            for ((_, value), all) in
-                self.values(&columns, row.position).await?.into_iter().zip(&mut values)
-            {
-                // Slices of many chunks would keep them all in memory.
-                all.push(if rows.len() == 1 { value } else { copied(&value, bytes_left)? });
+        let (mut values, mut rest) = (vec![Vec::new(); columns.len()], rows);
+        while let Some(first) = rest.first().filter(|_| !columns.is_empty()) {
+            // Each has the values from that row to the end of its chunk.
+            let chunks = self.values(&columns, first.position).await?;
+            let reach = chunks.iter().map(|it| it.1.len()).min().unwrap_or(1);
+            let near;
+            (near, rest) =
+                rest.split_at(rest.partition_point(|it| it.position < first.position + reach));
+            let offsets = near.iter().map(|it| u32::try_from(it.position - first.position));
+            let offsets = UInt32Array::from(offsets.collect::<Result<Vec<_>, _>>()?);
+            for ((_, chunk), all) in chunks.into_iter().zip(&mut values) {
+                all.push(copied(&chunk, &offsets, bytes_left)?);
             }
         }
-        for (column, values) in columns.into_iter().zip(values) {
-            found.push((column, concat(&Vec::from_iter(values.iter().map(AsRef::as_ref)))?));
+        for (column, mut values) in columns.into_iter().zip(values) {
+            found.push((
+                column,
+                match values.len() {
+                    1 => values.remove(0),
+                    _ => concat(&Vec::from_iter(values.iter().map(AsRef::as_ref)))?,
+                },
+            ));
         }
-        let named = found.into_iter().map(|(column, values)| (&own.fields[column].name, values));
-        let result = lookup.as_result(&RecordBatch::try_from_iter(named)?, own)?;
-        if rows.len() == 1 || run.is_some() {
+        let named =
+            found.iter().map(|(column, values)| (&own.fields[*column].name, Arc::clone(values)));
+        let result = match lookup.dataset.record.schema_version == self.file.record.schema_version {
+            true => {
+                let column =
+                    |at: &usize| found.iter().find(|it| it.0 == *at).map(|it| Arc::clone(&it.1));
+                lookup.result(lookup.columns.iter().filter_map(column).collect())?
+            }
+            false => lookup.adapted(&RecordBatch::try_from_iter(named)?, own)?,
+        };
+        if run.is_some() {
             let bytes = alluvium_rows::slice_bytes(&result);
             *bytes_left = bytes_left.checked_sub(bytes).ok_or(Miss::NeedsScan)?;
         }
         Ok(result)
     }
 
-    /// Returns each column with its value in a row, as a slice of its chunk, by ascending column.
+    /// Returns each column with its values from a row to the end of its chunk, by ascending column.
     async fn values(
         &self,
         columns: &[usize],
@@ -191,7 +210,7 @@ impl OpenFile<'_> {
         for &column in columns {
             let offset = row % layout.chunk_rows(column);
             match lock(cache).get(&(self.key, group, column, row - offset)) {
-                Some(chunk) => values.push((column, chunk.slice(offset, 1))),
+                Some(chunk) => values.push((column, chunk.slice(offset, chunk.len() - offset))),
                 None => missing.push(column),
             }
         }
@@ -210,7 +229,7 @@ impl OpenFile<'_> {
             let rows = start..layout.rows.min(start + count);
             let chunks = self.decode(group, &columns, rows).boxed().await?;
             for (column, chunk) in columns.into_iter().zip(chunks.columns()) {
-                values.push((column, chunk.slice(row - start, 1)));
+                values.push((column, chunk.slice(row - start, chunk.len() - (row - start))));
                 let bytes = ENTRY_BYTES + chunk.get_array_memory_size();
                 lock(cache).put(
                     (self.key, group, column, start),
@@ -290,9 +309,9 @@ impl OpenFile<'_> {
     }
 }
 
-/// Copies one value, and takes its size from `bytes_left`.
-fn copied(value: &ArrayRef, bytes_left: &mut u64) -> Result<ArrayRef, Miss> {
-    let copy = take(value, &UInt32Array::from(vec![0]), None)?;
+/// Copies some values, and takes their size from `bytes_left`. A slice would keep its chunk in memory.
+fn copied(chunk: &ArrayRef, rows: &UInt32Array, bytes_left: &mut u64) -> Result<ArrayRef, Miss> {
+    let copy = take(chunk, rows, None)?;
     *bytes_left =
         bytes_left.checked_sub(copy.get_buffer_memory_size() as u64).ok_or(Miss::NeedsScan)?;
     Ok(copy)

@@ -6,7 +6,8 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
 use history::History;
 use key_index::KeyIndex;
 use layout::Layout;
@@ -47,7 +48,7 @@ pub const KEYS_MAX: usize = crate::snapshot::uncommitted::Part::KEYS_MAX;
 pub const LOOKUP_UNSEALED_ROWS_MAX: u64 = 128 * 1024;
 /// The most rows and bytes that one lookup returns: no memory pool accounts for them.
 pub const ROWS_MAX: usize = 1_024;
-const BYTES_MAX: u64 = 8 * MIB as u64;
+pub const BYTES_MAX: u64 = 8 * MIB as u64;
 /// The most rows, deleted ones included, that a lookup checks against the tombstones.
 const EXAMINED_MAX: usize = 64 * 1_024;
 
@@ -192,7 +193,10 @@ impl Lookup<'_> {
         let (schema, batches) = decoded.as_ref();
         for batch in batches {
             if row < batch.num_rows() {
-                return self.as_result(&batch.slice(row, 1), schema).map(Some);
+                // A slice would keep the whole delta in memory.
+                let (rows, taken) =
+                    (self.adapted(&batch.slice(row, 1), schema)?, UInt32Array::from(vec![0]));
+                return Ok(Some(take_record_batch(&rows, &taken)?));
             }
             row -= batch.num_rows();
         }
@@ -208,17 +212,15 @@ impl Lookup<'_> {
         Ok((schema, batches))
     }
 
-    /// Returns a copy of the wanted columns of rows that were written under `schema`. A slice would
-    /// keep its whole page in memory.
-    fn as_result(&self, rows: &RecordBatch, schema: &Schema) -> Result<RecordBatch, Miss> {
+    /// Returns the wanted columns of rows that were written under `schema`.
+    fn adapted(&self, rows: &RecordBatch, schema: &Schema) -> Result<RecordBatch, Miss> {
         let fields = self.columns.iter().map(|at| self.dataset.schema.fields[*at].clone());
         let wanted = Schema { fields: fields.collect(), key_columns: Vec::new() };
-        let rows = adapt(rows, schema, &wanted)?;
-        let all = arrow::array::UInt32Array::from_iter_values(0..u32::try_from(rows.num_rows())?);
-        let copy = |column| arrow::compute::take(column, &all, None);
-        let columns = rows.columns()[..self.columns.len()].iter().map(|it| copy(it.as_ref()));
-        let schema = Arc::new(self.dataset.arrow.project(self.columns)?);
-        Ok(RecordBatch::try_new(schema, columns.collect::<Result<_, _>>()?)?)
+        self.result(adapt(rows, schema, &wanted)?.columns()[..self.columns.len()].to_vec())
+    }
+
+    fn result(&self, columns: Vec<ArrayRef>) -> Result<RecordBatch, Miss> {
+        Ok(RecordBatch::try_new(Arc::new(self.dataset.arrow.project(self.columns)?), columns)?)
     }
 }
 

@@ -1,5 +1,7 @@
 //! What a lookup searches for: ranges of the encoded keys of an index.
 
+use std::sync::Arc;
+
 use arrow::array::{ArrayRef, RecordBatch};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -16,7 +18,7 @@ const ABOVE_ALL: u8 = 0xff;
 #[derive(Debug, Clone)]
 pub struct Index {
     /// Its own columns, and then those of the key.
-    schema: Schema,
+    schema: Arc<Schema>,
     own: usize,
     /// A hash of the columns.
     pub(super) id: u128,
@@ -29,7 +31,7 @@ impl Index {
         fields.extend(table.key_fields().into_iter().cloned());
         let id = bincode::encode_to_vec((own, &fields), bincode::config::standard()).ok()?;
         let schema = Schema { fields, key_columns: Vec::new() };
-        (!schema.fields.is_empty()).then(|| Self { schema, own, id: xxh3_128(&id) })
+        (!schema.fields.is_empty()).then(|| Self { schema: schema.into(), own, id: xxh3_128(&id) })
     }
 
     pub fn fields(&self) -> &[Field] {
@@ -123,13 +125,15 @@ pub struct Probe {
 impl Probe {
     /// Returns the search for distinct keys of a table.
     pub fn of_keys(table: &Schema, keys: &[Vec<u8>]) -> Option<Self> {
+        Some(Self::of_whole_keys(&Index::new(table, Vec::new())?, keys))
+    }
+
+    /// As [`Self::of_keys`], given the index of the key.
+    #[must_use]
+    pub fn of_whole_keys(index: &Index, keys: &[Vec<u8>]) -> Self {
+        assert!(index.is_primary(), "only the index of the key has whole keys");
         let ranges = keys.iter().map(|key| KeyRange::of_prefix(key)).collect();
-        Some(Self {
-            index: Index::new(table, Vec::new())?,
-            ranges,
-            has_whole_keys: true,
-            limit: None,
-        })
+        Self { index: index.clone(), ranges, has_whole_keys: true, limit: None }
     }
 
     pub(super) fn is_descending(&self) -> bool {

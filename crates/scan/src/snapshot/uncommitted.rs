@@ -3,6 +3,7 @@
 //! They never reach a cache that queries share.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{Hash as _, Hasher};
 use std::sync::Arc;
 
 use datafusion::arrow::array::{BooleanArray, RecordBatch};
@@ -310,6 +311,15 @@ impl Pending {
         !self.catalog.is_empty() || self.names.search_path.is_some() || !self.made.is_empty()
     }
 
+    /// Writes what binding and planning read of it, other than its catalog and its mode.
+    pub fn hash_names(&self, state: &mut impl Hasher) {
+        let SessionNames { search_path, database, settings } = self.names.as_ref();
+        (search_path, database, settings.is_some(), self.is_copy).hash(state);
+        let only = self.only.as_ref().map(|it| (it.0, matches!(it.1, Part::Keys(Some(_)))));
+        (only, &self.dropped, &self.declared_types, self.made.len()).hash(state);
+        self.made.iter().for_each(|(name, table)| (name, &table.schema).hash(state));
+    }
+
     /// Returns the changes of a table's rows.
     #[must_use]
     pub fn of(&self, dataset: DatasetKey) -> Option<&ChangedRows> {
@@ -376,7 +386,7 @@ impl Pending {
 }
 
 /// Returns for each row whether its key is not hidden.
-pub(super) fn without(
+pub(crate) fn without(
     encoder: &KeyEncoder,
     batch: &RecordBatch,
     is_hidden: impl Fn(&[u8]) -> bool,

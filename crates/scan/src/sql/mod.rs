@@ -43,7 +43,7 @@ pub struct Statement {
 /// A query that the binder has made of a write.
 #[derive(Debug, Clone)]
 pub struct Part {
-    /// A `BoundQuery`, which is of a higher layer.
+    /// A `BoundQuery` or a `KeptPart`, which are of a higher layer.
     pub query: Arc<dyn Any + Send + Sync>,
     pub is_streaming: bool,
     /// Whether the write begins with it, so that another node can bind the write to get it.
@@ -80,6 +80,10 @@ impl Statement {
     /// Returns the bound query that it is, if it is a [`Part`].
     pub fn bound<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
         Arc::clone(&self.part.as_ref()?.query).downcast().ok()
+    }
+
+    pub fn part(&self) -> Option<&Part> {
+        self.part.as_ref()
     }
 
     /// Returns its SQL, unless it is a [`Part`].

@@ -37,6 +37,23 @@ pub(super) fn keys_of(dataset: &DatasetAt, filters: &[Expr]) -> Option<Vec<Vec<u
     Some(keys)
 }
 
+/// Returns the projected columns, and the key columns for a transaction's own deletes, ascending.
+pub(super) fn with_key_columns(
+    table: &DatasetAt,
+    projection: &[usize],
+    probe: &Probe,
+) -> Option<Vec<usize>> {
+    let mut columns = projection.to_vec();
+    columns.extend(table.schema.key_columns.iter().filter_map(|it| table.arrow.index_of(it).ok()));
+    columns.sort_unstable();
+    columns.dedup();
+    if columns.is_empty() {
+        // A batch needs a column.
+        columns.push(table.arrow.index_of(&probe.index.fields()[0].name).ok()?);
+    }
+    Some(columns)
+}
+
 /// The result of a lookup.
 #[derive(Debug, Clone)]
 pub(super) struct KeyRows {
@@ -48,21 +65,13 @@ pub(super) struct KeyRows {
 }
 
 impl KeyRows {
-    /// Looks up the projected columns, and the key columns for a transaction's own deletes.
     pub(super) async fn find(
         table: &DatasetTable,
         probe: Probe,
         projection: &[usize],
     ) -> Option<Self> {
         let dataset = Arc::clone(&table.dataset);
-        let mut columns = projection.to_vec();
-        columns.extend(table.key_columns().iter().filter_map(|it| dataset.arrow.index_of(it).ok()));
-        columns.sort();
-        columns.dedup();
-        if columns.is_empty() {
-            // A batch needs a column.
-            columns.push(dataset.arrow.index_of(&probe.index.fields()[0].name).ok()?);
-        }
+        let columns = with_key_columns(&dataset, projection, &probe)?;
         let mut rows = table.scope.key_lookup(&dataset, &columns)?.probe(&probe).await.ok()?;
         if let [first, _, ..] = &rows[..] {
             rows = vec![concat_batches(first.schema_ref(), &rows).ok()?];

@@ -34,9 +34,11 @@ pub trait LocalFile: fmt::Debug + Send + Sync {
     fn read(&self) -> FileBatches;
 }
 
+pub const FUNCTIONS: [&str; 3] = ["read_csv", "read_json", "read_parquet"];
+
 /// Registers the functions. A view must not have them, because other nodes evaluate it too.
 pub fn install(state: &mut SessionState, open: Option<FileOpener>) {
-    for name in ["read_csv", "read_json", "read_parquet"] {
+    for name in FUNCTIONS {
         state.register_udtf(name, Arc::new(ReadFunction { name, open }));
     }
 }

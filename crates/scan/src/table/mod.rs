@@ -43,6 +43,7 @@ pub mod provider;
 
 mod by_key;
 pub mod index;
+mod kept_scan;
 pub mod local_files;
 mod log_rows;
 mod lookup;
@@ -55,6 +56,7 @@ mod spooled;
 pub mod views;
 pub mod whole_file;
 
+pub use kept_scan::KeptScan;
 pub use log_rows::{LogScan, written_rows};
 pub use parquet::FileScan;
 pub use probes::FirstRows;
@@ -326,7 +328,11 @@ impl DatasetTable {
         // A key that the transaction has deleted can have any number of rows.
         let first = self.first_rows.as_ref();
         let first = first.filter(|_| self.changes().is_none_or(|it| it.hidden.is_empty()));
-        probes::choose(&self.dataset, self.scope.sources.view.as_ref(), filters, first).ok()?
+        if filters.is_empty() && first.is_none() {
+            return None;
+        }
+        let indexes = probes::indexes(&self.dataset, self.scope.sources.view.as_ref()).ok()?;
+        probes::choose(&self.dataset, &indexes, filters, first)
     }
 
     /// Returns the rows of the log at the index, with what a transaction changed laid over them.

@@ -28,21 +28,17 @@ pub struct FirstRows {
 /// Returns a probe that finds at least the rows that the query needs of those that pass `filters`.
 pub(super) fn choose(
     dataset: &DatasetAt,
-    view: &dyn View,
+    indexes: &[Index],
     filters: &[Expr],
     first: Option<&FirstRows>,
-) -> Result<Option<Probe>, Error> {
-    if filters.is_empty() && first.is_none() {
-        return Ok(None);
-    }
-    let indexes = indexes(dataset, view)?.into_iter();
-    let probes = indexes.filter_map(|index| probe(dataset, index, filters, first));
+) -> Option<Probe> {
+    let probes = indexes.iter().filter_map(|index| probe(dataset, index, filters, first));
     // Of equal ones, the first is taken.
-    Ok(probes.rev().max_by_key(|it| it.0).map(|it| it.1))
+    probes.rev().max_by_key(|it| it.0).map(|it| it.1)
 }
 
 /// Returns the index of the key, those of constraints, and then the others.
-fn indexes(dataset: &DatasetAt, view: &dyn View) -> Result<Vec<Index>, Error> {
+pub(super) fn indexes(dataset: &DatasetAt, view: &dyn View) -> Result<Vec<Index>, Error> {
     let (schema, mut lists) = (&dataset.schema, vec![Vec::new()]);
     for constraint in catalog::constraints(view, dataset.key())? {
         if matches!(constraint.kind, ConstraintKind::Unique { .. }) {
@@ -77,7 +73,7 @@ struct Selectivity {
 
 fn probe(
     dataset: &DatasetAt,
-    index: Index,
+    index: &Index,
     filters: &[Expr],
     first: Option<&FirstRows>,
 ) -> Option<(Selectivity, Probe)> {
@@ -122,7 +118,7 @@ fn probe(
     };
     let (ranges, limit) = (prefixes.iter().map(range).collect(), limit.map(|it| it.0));
     let selectivity = Selectivity { has_limit: limit.is_some(), given_columns: given, bounds };
-    Some((selectivity, Probe { index, ranges, has_whole_keys: false, limit }))
+    Some((selectivity, Probe { index: index.clone(), ranges, has_whole_keys: false, limit }))
 }
 
 /// Applies a comparison to the range of a column, and notes which of the two bounds it sets.

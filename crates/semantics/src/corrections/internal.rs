@@ -43,6 +43,7 @@ pub fn internal_call(
             }
             args.remove(0)
         }
+        Internal::Slot(slot) => super::slots::given(slot, type_of(&args[0], schema)),
         Internal::Assigned(field) => {
             let (column, to) = (field.name().clone(), field.data_type().clone());
             Assigned { column, to, mode: mode.clone() }.apply(&mut args[0])?;

@@ -250,7 +250,8 @@ impl Sql {
     }
 
     /// A tree has no name that the tokens lack, so this spares most statements a parse.
-    pub(super) fn has_word(&self, names: &[&str]) -> bool {
+    #[must_use]
+    pub fn has_word(&self, names: &[&str]) -> bool {
         self.words().iter().any(|it| {
             matches!(&it.token, Token::Word(word)
                 if names.iter().any(|name| word.value.eq_ignore_ascii_case(name)))

@@ -24,8 +24,6 @@ use constants::constant;
 
 /// Begins the placeholder of a slot. The tokenizer makes no such placeholder.
 const SLOT: &str = "?slot";
-/// The longest query that has a template.
-const QUERY_BYTES_MAX: usize = 8 * 1024;
 
 /// A statement as its slots and their constants. Its `Hash` writes all of it but the constants.
 #[derive(Debug)]
@@ -40,16 +38,14 @@ pub struct Template<'a> {
 }
 
 impl Sql {
-    /// Returns the template of a `SELECT` or an `UPDATE`, whose slots are the right operands of
-    /// comparisons, assignments and sums; or that of an `INSERT` of constants, with one row.
+    /// Returns the template of an `UPDATE`, whose slots are the right operands of equalities,
+    /// assignments and sums; or that of an `INSERT` of constants, with one row.
     #[must_use]
     pub fn template(&self) -> Option<Template<'_>> {
-        use Token::{Eq, Gt, GtEq, Lt, LtEq, Minus, Neq, Plus};
+        use Token::{Eq, Minus, Plus};
         let empty =
             Template { sql: self, slots: Vec::new(), further_rows: 0..0, constants: Vec::new() };
-        match Cursor::new(self.words()).which(0, &["SELECT", "UPDATE", "INSERT"])? {
-            "SELECT" => (self.text().len() <= QUERY_BYTES_MAX)
-                .then(|| empty.with_operands(|it| matches!(it, Eq | Neq | Lt | LtEq | Gt | GtEq))),
+        match Cursor::new(self.words()).which(0, &["UPDATE", "INSERT"])? {
             "UPDATE" => Some(empty.with_operands(|it| matches!(it, Eq | Plus | Minus))),
             _ => empty.with_rows(),
         }
@@ -112,16 +108,6 @@ impl Template<'_> {
         });
         let tokens = Vec::from_iter(tokens);
         with_stack(tokens.len(), || standard::statement(tokens).map(read))
-    }
-
-    /// Writes all that its statement consists of, except for the constants of some slots, which
-    /// must ascend. Without `has_values`, it tells the values of parameters only from NULL.
-    pub fn hash_without(&self, slots: &[usize], has_values: bool, state: &mut impl Hasher) {
-        assert!(self.further_rows.is_empty(), "the further rows would be missing");
-        assert!(slots.is_sorted(), "a slot that is out of order would be written");
-        let is_kept =
-            |it: &Literal| has_values || matches!(it, Literal::Null | Literal::NullOf { .. });
-        self.sql.hash_tokens(self.without(slots.iter().map(|it| &self.slots[*it])), is_kept, state);
     }
 
     /// Returns the tokens, with one `None` for each of some slots, and without the further rows.

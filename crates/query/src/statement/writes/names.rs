@@ -10,7 +10,9 @@ use datafusion::sql::sqlparser::ast::{
 use alluvium_relations::name_lookup::prefer_lowercase;
 use alluvium_scan::scope::QueryScope;
 use alluvium_scan::snapshot::DatasetAt;
+use alluvium_scan::sql::Statement;
 use alluvium_semantics::error::Error;
+use alluvium_sql::parser;
 use alluvium_sql::syntax::walk::WalkMut as _;
 use alluvium_sql::syntax::{has_subquery, locking, printed, tables_in};
 use alluvium_state_machine::catalog;
@@ -85,16 +87,24 @@ fn deletion(delete: &mut Delete, table: &DatasetAt, scope: &QueryScope) -> Resul
     let clustered = layout.cluster_by.first().zip(delete.selection.as_ref());
     let is_range = clustered.is_some_and(|(column, which)| is_range_of(column, which));
     let is_plain = table.is_keyed() && delete.using.is_none() && !has_subquery(&delete.selection);
-    let called = match from_of(delete).map(|it| &it.relation) {
-        _ if !is_plain => return Ok(Deletion { is_range, predicate: None }),
-        Some(TableFactor::Table { alias: Some(alias), .. }) => vec![alias.name.clone()].into(),
-        Some(TableFactor::Table { name, .. }) => name.clone(),
-        _ => unreachable!("the table was found by its name"),
+    Ok(Deletion { is_range, predicate: is_plain.then(|| predicate_of(delete)).flatten() })
+}
+
+fn predicate_of(delete: &mut Delete) -> Option<String> {
+    let called = match &from_of(delete)?.relation {
+        TableFactor::Table { alias: Some(alias), .. } => vec![alias.name.clone()].into(),
+        TableFactor::Table { name, .. } => name.clone(),
+        _ => return None,
     };
     let mut condition = delete.selection.clone().unwrap_or(Expr::value(Value::Boolean(true)));
     condition.walk_all(&mut Unqualified { table: &called });
-    let predicate = Some(printed(&condition)).filter(|it| it.len() <= PREDICATE_BYTES_MAX);
-    Ok(Deletion { is_range, predicate })
+    Some(printed(&condition)).filter(|it| it.len() <= PREDICATE_BYTES_MAX)
+}
+
+/// Returns the condition that the log records, if a statement is a plain `DELETE`.
+pub(crate) fn recorded_predicate(sql: &Statement) -> Option<String> {
+    let parser::Statement::Write(mut write) = sql.sql().parse().ok()? else { return None };
+    if let SqlStatement::Delete(delete) = write.as_mut() { predicate_of(delete) } else { None }
 }
 
 impl Planner {

@@ -65,10 +65,10 @@ impl Binder<'_> {
             marker.fixed.extend(defined_by(&it.op).into_iter().filter(|id| !defined.insert(*id)));
         });
         marker.plan(rel, stored);
-        each_mut(rel, &mut |it| marker.other_copy(it));
+        rel.each_mut(&mut |it| marker.other_copy(it));
         let sources = marker.sources;
         sources.iter().for_each(|id| self.columns[*id].is_stored = true);
-        each_mut(rel, &mut |it| narrow_reads(&mut it.op, &self.columns));
+        rel.each_mut(&mut |it| narrow_reads(&mut it.op, &self.columns));
     }
 
     /// Marks what a value without subqueries is computed from.
@@ -318,17 +318,4 @@ fn narrow_reads(op: &mut Op, columns: &Columns) {
             _ => None,
         });
     }
-}
-
-/// Visits each operator of a plan before its inputs, subqueries included.
-fn each_mut(rel: &mut Rel, visit: &mut dyn FnMut(&mut Rel)) {
-    fn subqueries(value: &mut Expr, visit: &mut dyn FnMut(&mut Rel)) {
-        if let Kind::Subquery(_, rel) = &mut value.kind {
-            each_mut(rel, visit);
-        }
-        value.args.iter_mut().for_each(|it| subqueries(it, visit));
-    }
-    visit(rel);
-    rel.op.exprs_mut().into_iter().for_each(|it| subqueries(it, visit));
-    rel.inputs.iter_mut().for_each(|it| each_mut(it, visit));
 }

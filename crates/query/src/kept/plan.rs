@@ -1,0 +1,310 @@
+//! The steps of a kept plan, and one run of them.
+
+use std::sync::{Arc, LazyLock};
+
+use datafusion::arrow::array::{ArrayRef, AsArray as _, RecordBatch, RecordBatchOptions};
+use datafusion::arrow::compute::{
+    SortColumn, SortOptions, concat_batches, filter_record_batch, lexsort_to_indices,
+    take_record_batch,
+};
+use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::common::ScalarValue;
+use datafusion::logical_expr::{ColumnarValue, Expr, lit};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+
+use alluvium_relations::view::redaction::Redactor;
+use alluvium_scan::key_lookup::{BYTES_MAX, Miss};
+use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::with_schema;
+use alluvium_scan::stats::{ReadNames, ScanKeys};
+use alluvium_scan::table::KeptScan;
+use alluvium_sql::parser::SlotValue;
+use alluvium_types::LogIndex;
+
+use super::aggregate::Aggregation;
+use super::join::Join;
+use super::value::{Value, filled};
+
+/// One row without columns.
+pub(super) static UNIT: LazyLock<RecordBatch> = LazyLock::new(|| {
+    let one = RecordBatchOptions::new().with_row_count(Some(1));
+    RecordBatch::try_new_with_options(Schema::empty().into(), Vec::new(), &one)
+        .expect("it is valid")
+});
+
+#[derive(Debug)]
+pub(crate) struct KeptPlan {
+    /// It is valid while this is the last change of a definition.
+    pub(super) defined_at: LogIndex,
+    /// The slots after those of the statement. Each reads only earlier ones.
+    pub(super) computed: Vec<Computed>,
+    pub(super) rows: Pipeline,
+    /// The number of its joins.
+    pub(super) joins: usize,
+    /// The columns of its result.
+    pub(super) schema: SchemaRef,
+    pub(super) read: ReadNames,
+    /// Whether a function of it could take much time or memory, even for few rows.
+    pub(crate) is_heavy: bool,
+    /// The size of its literals.
+    pub(super) literal_bytes: usize,
+}
+
+#[derive(Debug)]
+pub(super) enum Computed {
+    /// It depends only on the statement.
+    Constant(Value),
+    Value(Value),
+    /// In a time zone.
+    Now(Option<Arc<str>>),
+    Subquery(Pipeline),
+}
+
+#[derive(Debug)]
+pub(super) struct Pipeline {
+    pub(super) source: Source,
+    pub(super) steps: Vec<Step>,
+}
+
+#[derive(Debug)]
+pub(super) enum Source {
+    Rows(RecordBatch),
+    Scan {
+        scan: Box<KeptScan>,
+        filters: Vec<Expr>,
+        /// Columns that have one of the outer values of a join.
+        joined: Vec<(Expr, Keys)>,
+    },
+    Union(Vec<Pipeline>, SchemaRef),
+    Join(Box<Join>),
+}
+
+/// The number of a join, and the position of one of its keys.
+pub(super) type Keys = (usize, usize);
+
+#[derive(Debug)]
+pub(super) enum Step {
+    Filter(Value),
+    Project(Vec<Value>, SchemaRef),
+    Sort(Vec<(Value, SortOptions)>),
+    Limit { skip: usize, fetch: Option<usize> },
+    Aggregate(Aggregation),
+    Redact(Redactor),
+}
+
+/// The values of the slots that are known before a run. The others are NULL.
+#[derive(Debug, Clone)]
+pub(crate) struct Slots(Vec<ScalarValue>);
+
+pub(super) struct Run<'a> {
+    scope: &'a QueryScope,
+    may_block: bool,
+    pub(super) values: Vec<ScalarValue>,
+    /// For each join whose inner side runs, the values of each key on its outer side.
+    pub(super) outer: Vec<Vec<ArrayRef>>,
+    /// The largest value that a step can copy into each row.
+    constant_bytes: usize,
+    scans: Vec<ScanKeys>,
+}
+
+fn scalar(value: ColumnarValue) -> Result<ScalarValue, Miss> {
+    match value {
+        ColumnarValue::Scalar(value) => Ok(value),
+        ColumnarValue::Array(one) => Ok(ScalarValue::try_from_array(&one, 0)?),
+    }
+}
+
+pub(super) fn batch(
+    schema: &SchemaRef,
+    columns: Vec<ArrayRef>,
+    rows: usize,
+) -> Result<RecordBatch, Miss> {
+    let options = RecordBatchOptions::new().with_row_count(Some(rows));
+    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
+}
+
+/// Fails for more than a step may hold. No memory pool accounts for that.
+pub(super) fn check_bytes(bytes: usize) -> Result<(), Miss> {
+    if bytes as u64 <= BYTES_MAX { Ok(()) } else { Err(Miss::NeedsScan) }
+}
+
+impl KeptPlan {
+    /// Computes what depends only on the statement. Returns `None` if that fails.
+    pub(crate) fn slots(&self, given: &[SlotValue]) -> Option<Slots> {
+        let mut values = Vec::with_capacity(given.len() + self.computed.len());
+        values.extend(given.iter().map(|it| match it {
+            SlotValue::Integer(number) => ScalarValue::from(*number),
+            SlotValue::Text(text) => ScalarValue::from(text.as_str()),
+        }));
+        for computed in &self.computed {
+            values.push(match computed {
+                Computed::Constant(value) => scalar(value.evaluate(&UNIT, &values).ok()?).ok()?,
+                _ => ScalarValue::Null,
+            });
+        }
+        Some(Slots(values))
+    }
+
+    pub(crate) fn is_current(&self, scope: &QueryScope) -> bool {
+        super::cache::defined_at(scope) == Some(self.defined_at)
+    }
+
+    /// Returns the result. Only then does it note what it has read.
+    pub(crate) async fn run(
+        &self,
+        Slots(values): Slots,
+        scope: &QueryScope,
+        may_block: bool,
+    ) -> Result<RecordBatch, Miss> {
+        let (first, outer) = (values.len() - self.computed.len(), vec![Vec::new(); self.joins]);
+        let constant_bytes =
+            values.iter().map(ScalarValue::size).fold(self.literal_bytes, usize::max);
+        let mut run = Run { scope, may_block, values, outer, constant_bytes, scans: Vec::new() };
+        for (nth, computed) in self.computed.iter().enumerate() {
+            let value = match computed {
+                Computed::Constant(_) => continue,
+                Computed::Value(value) => scalar(value.evaluate(&UNIT, &run.values)?)?,
+                Computed::Now(zone) => {
+                    let now_ms =
+                        scope.pending.now_ms.unwrap_or_else(|| scope.sources.clock.wall_ms());
+                    ScalarValue::TimestampNanosecond(
+                        i64::try_from(now_ms)?.checked_mul(1_000_000),
+                        zone.clone(),
+                    )
+                }
+                Computed::Subquery(rows) => match run.rows(rows).await? {
+                    rows if rows.num_rows() == 0 => {
+                        ScalarValue::try_from(rows.column(0).data_type())?
+                    }
+                    rows if rows.num_rows() == 1 => ScalarValue::try_from_array(rows.column(0), 0)?,
+                    _ => return Err(Miss::NeedsScan),
+                },
+            };
+            run.constant_bytes = run.constant_bytes.max(value.size());
+            run.values[first + nth] = value;
+        }
+        let result = with_schema(&self.schema, &run.rows(&self.rows).await?)?;
+        scope.stats.note_read(&self.read, run.scans);
+        Ok(result)
+    }
+}
+
+impl Run<'_> {
+    pub(super) fn rows<'a>(
+        &'a mut self,
+        pipeline: &'a Pipeline,
+    ) -> BoxFuture<'a, Result<RecordBatch, Miss>> {
+        async move {
+            let rows = self.source(&pipeline.source).await?;
+            pipeline.steps.iter().try_fold(rows, |rows, step| self.step(step, rows))
+        }
+        .boxed()
+    }
+
+    async fn source(&mut self, source: &Source) -> Result<RecordBatch, Miss> {
+        match source {
+            Source::Rows(rows) => Ok(rows.clone()),
+            Source::Scan { scan, filters, joined } => {
+                let (rows, keys) = match self.filters(filters, joined)? {
+                    Some(filters) => scan.rows(self.scope, &filters, self.may_block).await?,
+                    None => scan.nothing(),
+                };
+                self.scans.push(keys);
+                Ok(rows)
+            }
+            Source::Union(inputs, schema) => {
+                let (mut all, mut bytes) = (Vec::with_capacity(inputs.len()), 0);
+                for input in inputs {
+                    let rows = self.rows(input).await?;
+                    bytes += rows.get_array_memory_size();
+                    check_bytes(bytes)?;
+                    all.push(rows);
+                }
+                Ok(concat_batches(schema, &all)?)
+            }
+            Source::Join(join) => join.run(self).await,
+        }
+    }
+
+    /// Returns the filters of a scan with their values, unless the outer side of a join has none.
+    fn filters(
+        &self,
+        filters: &[Expr],
+        joined: &[(Expr, Keys)],
+    ) -> Result<Option<Vec<Expr>>, Miss> {
+        let filled = filters.iter().map(|it| filled(it, |slot, _| Ok(self.values[slot].clone())));
+        let mut all = filled.collect::<Result<Vec<_>, _>>()?;
+        for (column, (join, key)) in joined {
+            let Expr::Cast(column) = column else { unreachable!("it has the type of the column") };
+            // A value that the column cannot hold becomes NULL, and matches no row.
+            let values = arrow::compute::cast(&self.outer[*join][*key], column.field.data_type())?;
+            let rows = (0..values.len()).filter(|row| values.is_valid(*row));
+            let list = rows.map(|row| ScalarValue::try_from_array(&values, row).map(lit));
+            let list = list.collect::<Result<Vec<_>, _>>()?;
+            if list.is_empty() {
+                return Ok(None);
+            }
+            all.push(Expr::clone(&column.expr).in_list(list, false));
+        }
+        Ok(Some(all))
+    }
+
+    pub(super) fn filter(
+        &self,
+        condition: &Value,
+        rows: &RecordBatch,
+    ) -> Result<RecordBatch, Miss> {
+        let passes = condition.array(rows, &self.values)?;
+        let passes = passes.as_boolean_opt().ok_or(Miss::NeedsScan)?;
+        match passes.true_count() == rows.num_rows() {
+            true => Ok(rows.clone()),
+            false => Ok(filter_record_batch(rows, passes)?),
+        }
+    }
+
+    pub(super) fn arrays<'v>(
+        &self,
+        list: impl IntoIterator<Item = &'v Value>,
+        rows: &RecordBatch,
+    ) -> Result<Vec<ArrayRef>, Miss> {
+        let mut bytes = 0;
+        let array = |value: &Value| {
+            let array = value.array(rows, &self.values)?;
+            if !matches!(value, Value::Column(_)) {
+                bytes += array.get_buffer_memory_size();
+                check_bytes(bytes)?;
+            }
+            Ok(array)
+        };
+        list.into_iter().map(array).collect()
+    }
+
+    fn step(&self, step: &Step, rows: RecordBatch) -> Result<RecordBatch, Miss> {
+        let count = rows.num_rows();
+        check_bytes(count * self.constant_bytes)?;
+        match step {
+            Step::Filter(_) | Step::Sort(_) if count == 0 => Ok(rows),
+            Step::Filter(condition) => self.filter(condition, &rows),
+            Step::Project(_, schema) if count == 0 => {
+                Ok(RecordBatch::new_empty(Arc::clone(schema)))
+            }
+            Step::Project(list, schema) => batch(schema, self.arrays(list, &rows)?, count),
+            Step::Sort(keys) => {
+                let arrays = self.arrays(keys.iter().map(|it| &it.0), &rows)?.into_iter().zip(keys);
+                let keys = arrays.map(|(values, key)| SortColumn { values, options: Some(key.1) });
+                let order = lexsort_to_indices(&Vec::from_iter(keys), None)?;
+                match order.values().is_sorted() {
+                    true => Ok(rows),
+                    false => Ok(take_record_batch(&rows, &order)?),
+                }
+            }
+            Step::Limit { skip, fetch } => {
+                let skip = count.min(*skip);
+                Ok(rows.slice(skip, fetch.unwrap_or(count).min(count - skip)))
+            }
+            Step::Aggregate(aggregation) => aggregation.run(self, &rows),
+            Step::Redact(redactor) => Ok(redactor.show(&rows)?),
+        }
+    }
+}
