@@ -83,6 +83,10 @@ impl PageReader {
         Ok(Self { file: Arc::new(file), seed, len_bytes, position: 0, page: None })
     }
 
+    pub(super) fn len_bytes(&self) -> u64 {
+        self.len_bytes
+    }
+
     fn data(&mut self, page: u64) -> io::Result<&[u8]> {
         let (read, mut bytes) = self.page.take().unzip();
         if read != Some(page) {

@@ -70,6 +70,17 @@ impl Lookup<'_> {
         Ok(OpenFile { lookup: self, file: Arc::clone(file), key, layout })
     }
 
+    /// For a task without a read lease, which may fill no cache.
+    pub(super) async fn open_uncached(
+        &self,
+        file: &Arc<LiveFile>,
+        index: &Index,
+    ) -> Result<OpenFile<'_>, Miss> {
+        let key = (self.dataset.key(), file.record.file, file.record.generation);
+        let layout = Arc::new(self.load_layout(file, index).boxed().await?);
+        Ok(OpenFile { lookup: self, file: Arc::clone(file), key, layout })
+    }
+
     fn reader(&self, file: &LiveFile) -> Result<ParquetObjectReader, Miss> {
         self.allow_blocking()?;
         let record = self.dataset.records(&self.sources.view, [file.record.file])?.pop();
@@ -135,13 +146,8 @@ impl OpenFile<'_> {
             <= written.as_primitive_opt::<UInt64Type>().ok_or(Miss::NeedsScan)?.value(0))
     }
 
-    /// Returns the wanted columns of some rows, and takes their size from `bytes_left`.
-    pub(super) async fn rows(
-        &self,
-        rows: &[FileRow],
-        run: Option<&Run>,
-        bytes_left: &mut u64,
-    ) -> Result<RecordBatch, Miss> {
+    /// Returns the positions of the wanted columns in the file, ascending.
+    fn wanted(&self) -> Vec<usize> {
         let (lookup, own) = (self.lookup, &self.layout.schema);
         let wanted = lookup.columns.iter().map(|at| lookup.dataset.schema.fields[*at].id);
         let mut columns =
@@ -151,9 +157,25 @@ impl OpenFile<'_> {
             columns.push(0);
         }
         columns.sort_unstable();
-        let mut found = Vec::new();
+        columns
+    }
+
+    /// Returns whether a run has all wanted columns. [`Self::rows`] then takes any rows of the run.
+    pub(super) fn wants_only_narrow(&self) -> bool {
+        self.wanted().iter().all(|it| self.layout.narrow.contains(it))
+    }
+
+    /// Returns the wanted columns of some rows, and takes their size from `bytes_left`.
+    pub(super) async fn rows(
+        &self,
+        rows: &[FileRow],
+        run: Option<&Run>,
+        bytes_left: &mut u64,
+    ) -> Result<RecordBatch, Miss> {
+        let (lookup, own) = (self.lookup, &self.layout.schema);
+        let (mut columns, mut found) = (self.wanted(), Vec::new());
         if let Some(run) = run.filter(|_| !self.layout.narrow.is_empty()) {
-            let narrow = run.decode(rows.iter().map(|it| &*it.values))?;
+            let narrow = run.decode(&self.layout, rows.iter().map(|it| &*it.values))?;
             found.extend(self.layout.narrow.iter().copied().zip(narrow));
             columns.retain(|it| !self.layout.narrow.contains(it));
         }

@@ -35,6 +35,7 @@ mod files;
 mod history;
 pub mod key_index;
 pub mod layout;
+mod merged;
 mod parts;
 pub mod probe;
 mod run;

@@ -15,10 +15,13 @@ const INLINE_FILES_MAX: usize = 64;
 /// About what the encoded bounds of a file take.
 const BOUNDS_BYTES: usize = 64;
 
+/// It stays the same allocation while the files are the same.
+pub(super) type LiveFiles = Arc<[Arc<LiveFile>]>;
+
 pub(super) struct Parts {
     at: LogIndex,
     first_key: Option<FieldId>,
-    pub(super) files: Vec<Arc<LiveFile>>,
+    pub(super) files: LiveFiles,
     /// No delta is at or below this index.
     pub(super) deltas_after: LogIndex,
     /// No tombstone at or below this index hides a row.
@@ -63,8 +66,10 @@ impl Lookup<'_> {
             Ok((list, first_delta))
         })?;
         let first_key = self.dataset.schema.key_fields().first().map(|it| it.id);
-        let known =
-            cached.as_ref().filter(|it| it.first_key == first_key).map_or(&[][..], |it| &it.files);
+        let known = cached
+            .as_ref()
+            .filter(|it| it.first_key == first_key)
+            .map_or(&[][..], |it| &it.files[..]);
         let mut known = known.iter().peekable();
         let file = |record: &Arc<FileRecord>| {
             let is_same = |it: &&Arc<LiveFile>| Arc::ptr_eq(&it.record, record);
@@ -75,6 +80,14 @@ impl Lookup<'_> {
                 .or_else(|| LiveFile::new(Arc::clone(record), first_key).map(Arc::new))
         };
         let files = Vec::from_iter(list.live.iter().filter_map(file));
+        let is_same =
+            |old: &&LiveFiles| old.iter().map(Arc::as_ptr).eq(files.iter().map(Arc::as_ptr));
+        let files = cached
+            .as_ref()
+            .map(|it| &it.files)
+            .filter(is_same)
+            .cloned()
+            .unwrap_or_else(|| files.into());
         let deltas_after = LogIndex(first_delta.0.saturating_sub(1)).min(at);
         let tombstones_after =
             files.iter().map(|file| file.visible_after).fold(first_delta.min(at), LogIndex::min);

@@ -1,18 +1,24 @@
-//! A run: the rows of a data file, sorted by the keys of an index, in a local file.
+//! A run: the rows of some data files, sorted by the keys of an index, in a local file.
 //!
-//! An entry's key is that of the index and then the row's position. Its value is the log index of
-//! the row, the offset of the table's key, and the narrow columns in Arrow's row format.
+//! An entry's key is that of the index, the number of the file in the run, and the row's position.
+//! Its value is the log index of the row, the offset of the table's key, and the narrow columns in
+//! Arrow's row format.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::collections::binary_heap::PeekMut;
 use std::convert::Infallible;
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
 use arrow::datatypes::UInt64Type;
 use arrow::row::{RowConverter, SortField};
-use grenad::{ChunkCreator, MergeFunction, Reader, SortAlgorithm, Sorter, WriterBuilder};
+use grenad::{ChunkCreator, MergeFunction, Reader, ReaderCursor, SortAlgorithm, Sorter};
+use grenad::{Writer, WriterBuilder};
 
 use alluvium_rows::INDEX_COLUMN;
 use alluvium_stdx::memory::scaled;
@@ -31,12 +37,19 @@ const INDEX_LEVELS: u8 = 3;
 const SORT_BYTES: usize = 64 * MIB;
 /// The entries that are written before other tasks get the thread.
 const STEP_ENTRIES: usize = 16_384;
+/// The number of a file and a position take eight bytes together.
+const POSITION_BITS: u32 = 40;
+const POSITION_MASK: u64 = (1 << POSITION_BITS) - 1;
+/// The key of the last entry of a merged run. It is above each range.
+const HEADER_KEY: [u8; 2] = [0xff; 2];
 
 /// A row of a run.
 pub(super) struct Entry<'a> {
     pub(super) key: &'a [u8],
     /// Where the table's key begins in `key`.
     pub(super) key_start: usize,
+    /// The number of its file among those of the run.
+    pub(super) member: usize,
     pub(super) position: usize,
     pub(super) written_at: LogIndex,
     pub(super) values: &'a [u8],
@@ -44,13 +57,15 @@ pub(super) struct Entry<'a> {
 
 impl<'a> Entry<'a> {
     fn parse(key: &'a [u8], value: &'a [u8]) -> Option<Self> {
-        let (key, position) = key.split_last_chunk()?;
+        let (key, place) = key.split_last_chunk()?;
+        let place = u64::from_be_bytes(*place);
         let (written_at, rest) = value.split_first_chunk()?;
         let (key_start, values) = rest.split_first_chunk()?;
         Some(Self {
             key,
             key_start: u32::from_le_bytes(*key_start) as usize,
-            position: u64::from_be_bytes(*position).try_into().ok()?,
+            member: (place >> POSITION_BITS).try_into().ok()?,
+            position: (place & POSITION_MASK).try_into().ok()?,
             written_at: LogIndex(u64::from_le_bytes(*written_at)),
             values,
         })
@@ -67,15 +82,22 @@ fn converter(layout: &Layout) -> Result<RowConverter, Miss> {
 /// An open run.
 pub(super) struct Run {
     reader: Reader<PageReader>,
-    converter: RowConverter,
+    converter: OnceLock<RowConverter>,
 }
 
 impl Run {
-    pub(super) fn open(file: File, seed: u64, layout: &Layout) -> Result<Self, Miss> {
-        Ok(Self {
-            reader: Reader::new(PageReader::new(file, seed)?)?,
-            converter: converter(layout)?,
-        })
+    pub(super) fn open(file: File, seed: u64) -> Result<Self, Miss> {
+        Ok(Self { reader: Reader::new(PageReader::new(file, seed)?)?, converter: OnceLock::new() })
+    }
+
+    pub(super) fn len_bytes(&self) -> u64 {
+        self.reader.get_ref().len_bytes()
+    }
+
+    /// Returns what [`merge`] was given.
+    pub(super) fn header(&self) -> Result<Vec<u8>, Miss> {
+        let mut cursor = self.reader.clone().into_cursor()?;
+        Ok(cursor.move_on_key_equal_to(HEADER_KEY)?.ok_or(Miss::NeedsScan)?.1.to_vec())
     }
 
     /// Passes the entries of a range to `visit`, until that returns false.
@@ -105,15 +127,72 @@ impl Run {
         Ok(())
     }
 
-    /// Returns the narrow columns of some entries.
+    /// Returns the narrow columns of some entries. `layout` is that of any of its files.
     pub(super) fn decode<'a>(
         &self,
+        layout: &Layout,
         values: impl Iterator<Item = &'a [u8]>,
     ) -> Result<Vec<ArrayRef>, Miss> {
-        let parser = self.converter.parser();
-        let values = Vec::from_iter(values);
-        Ok(self.converter.convert_rows(values.iter().map(|it| parser.parse(it)))?)
+        let converter = match self.converter.get() {
+            Some(known) => known,
+            None => converter(layout).map(|new| self.converter.get_or_init(|| new))?,
+        };
+        let (parser, values) = (converter.parser(), Vec::from_iter(values));
+        Ok(converter.convert_rows(values.iter().map(|it| parser.parse(it)))?)
     }
+}
+
+fn writer(file: File, seed: u64) -> Writer<PageWriter> {
+    let pages = PageWriter::new(file, seed);
+    WriterBuilder::new().block_size(BLOCK_BYTES).index_levels(INDEX_LEVELS).build(pages)
+}
+
+/// Moves to the next entry, and returns whether it is a row. If its file has a new number, `key`
+/// becomes its new key. Otherwise `key` becomes empty.
+fn advance(
+    cursor: &mut ReaderCursor<PageReader>,
+    numbers: &[Option<usize>],
+    key: &mut Vec<u8>,
+) -> Result<bool, Miss> {
+    let Some((old, value)) = cursor.move_on_next()?.filter(|it| it.0 != HEADER_KEY) else {
+        return Ok(false);
+    };
+    let entry = Entry::parse(old, value).ok_or(Miss::NeedsScan)?;
+    key.clear();
+    if let Some(number) = *numbers.get(entry.member).ok_or(Miss::NeedsScan)? {
+        key.extend_from_slice(entry.key);
+        key.extend(((number as u64) << POSITION_BITS | entry.position as u64).to_be_bytes());
+    }
+    Ok(true)
+}
+
+/// Writes one run for several. Each has the new numbers of the files to keep, ascending.
+pub(super) async fn merge(
+    inputs: &[(Arc<Run>, Vec<Option<usize>>)],
+    header: &[u8],
+    file: File,
+    seed: u64,
+    goes_on: impl Fn() -> bool,
+) -> Result<(), Miss> {
+    let cursors = inputs.iter().map(|it| it.0.reader.clone().into_cursor());
+    let (mut cursors, mut writer) = (cursors.collect::<Result<Vec<_>, _>>()?, writer(file, seed));
+    let mut heads = BinaryHeap::from_iter((0..inputs.len()).map(|nth| Reverse((Vec::new(), nth))));
+    while !heads.is_empty() {
+        for _ in 0..STEP_ENTRIES {
+            let Some(mut head) = heads.peek_mut() else { break };
+            let Reverse((key, nth)) = &mut *head;
+            if !key.is_empty() {
+                writer.insert(&key, cursors[*nth].current().ok_or(Miss::NeedsScan)?.1)?;
+            }
+            if !advance(&mut cursors[*nth], &inputs[*nth].1, key)? {
+                PeekMut::pop(head);
+            }
+        }
+        tokio::task::yield_now().await;
+        goes_on().then_some(()).ok_or(Miss::NeedsScan)?;
+    }
+    writer.insert(HEADER_KEY, header)?;
+    Ok(writer.into_inner()?.finish()?)
 }
 
 /// Each key ends with a position, so none occurs twice.
@@ -189,9 +268,7 @@ impl RunBuilder {
     }
 
     pub(super) async fn write(self, file: File, seed: u64) -> Result<(), Miss> {
-        let pages = PageWriter::new(file, seed);
-        let mut writer =
-            WriterBuilder::new().block_size(BLOCK_BYTES).index_levels(INDEX_LEVELS).build(pages);
+        let mut writer = writer(file, seed);
         let (mut entries, mut count) = (self.sorter.into_stream_merger_iter()?, 0_usize);
         while let Some((key, value)) = entries.next()? {
             writer.insert(key, value)?;

@@ -10,14 +10,16 @@ use std::sync::{Arc, Mutex};
 
 use futures::FutureExt as _;
 use futures::channel::oneshot;
-use futures::future::Shared;
+use futures::future::{BoxFuture, Shared};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use alluvium_semantics::error::Error;
 use alluvium_state_machine::View;
 use alluvium_stdx::Spawner;
+use alluvium_types::DatasetKey;
 
 use super::files::OpenFile;
+use super::merged::Cover;
 use super::probe::Index;
 use super::run::{FORMAT, Run, RunBuilder};
 use super::run_directory::{RunDirectory, name_of};
@@ -28,6 +30,8 @@ use crate::stores::QueryStores;
 
 /// Each holds a file descriptor.
 const OPEN_RUNS_MAX: usize = 256;
+/// Each holds one for each of its merged runs. Most have none.
+const COVERS_MAX: usize = 1_024;
 /// The rows that are decoded at a time.
 const DECODED_BYTES: usize = 4 * MIB;
 /// What an entry takes beside its values.
@@ -50,10 +54,12 @@ pub(super) struct Build {
 }
 
 pub(super) struct Runs {
-    directory: RunDirectory,
+    pub(super) directory: RunDirectory,
     spawner: Arc<dyn Spawner>,
     /// By index.
     open: Mutex<Cache<(FileKey, u128), Run>>,
+    /// By index.
+    pub(super) covers: Mutex<Cache<(DatasetKey, u128), Cover>>,
     /// By name.
     builds: Mutex<BTreeMap<String, Build>>,
     /// One run of each [`Urgency`] is built at a time, which bounds the memory.
@@ -67,6 +73,7 @@ impl Runs {
             directory: RunDirectory::new(directory),
             spawner,
             open: Mutex::new(Cache::new(usize::MAX).of_at_most(OPEN_RUNS_MAX)),
+            covers: Mutex::new(Cache::new(usize::MAX).of_at_most(COVERS_MAX)),
             builds: Mutex::default(),
             turns: Default::default(),
             passes: AtomicUsize::new(0),
@@ -75,18 +82,76 @@ impl Runs {
 
     pub(super) fn clear(&self) -> Result<(), Error> {
         let cleared = self.directory.clear();
-        lock(&self.open).clear();
+        self.close_all();
         cleared
+    }
+
+    /// Deletes runs that are corrupt, or that a merge has replaced.
+    pub(super) fn replace(&self, names: &[String]) {
+        // First, so that a lookup that misses one of them finds the new run when it tries again.
+        self.directory.note_change();
+        names.iter().for_each(|name| self.directory.remove(name));
+        self.close_all();
+    }
+
+    /// Returns the build with a name. If that is new, also what ends it when it is dropped.
+    fn list_build(&self, name: &str, urgency: Urgency) -> (Build, Option<oneshot::Sender<()>>) {
+        let (end, ended) = oneshot::channel();
+        let new = Build { urgency, ended: ended.shared() };
+        let build =
+            lock(&self.builds).entry(name.to_owned()).or_insert_with(|| new.clone()).clone();
+        let is_new = build.ended.ptr_eq(&new.ended);
+        (build, is_new.then_some(end))
+    }
+
+    /// An open file keeps its space.
+    fn close_all(&self) {
+        self.directory.note_change();
+        lock(&self.open).clear();
+        lock(&self.covers).clear();
     }
 
     pub(super) fn evict_unused(&self, view: &dyn View) -> Result<(), Error> {
         lock(&self.open).evict_unused(FILE_PASSES);
+        lock(&self.covers).evict_unused(FILE_PASSES);
         let is_due = self.passes.fetch_add(1, Ordering::Relaxed).is_multiple_of(TRIM_PASSES);
         if is_due && self.directory.trim(view)? {
-            // An open file keeps its space.
-            lock(&self.open).clear();
+            self.close_all();
         }
         Ok(())
+    }
+}
+
+impl Lookup<'_> {
+    /// Runs `work` in a task of its own, unless a build with the name has begun.
+    pub(super) fn start_build(
+        &self,
+        name: String,
+        urgency: Urgency,
+        work: impl for<'a> FnOnce(&'a Lookup<'a>) -> BoxFuture<'a, ()> + Send + 'static,
+    ) -> Build {
+        let (build, end) = self.caches.runs.list_build(&name, urgency);
+        let Some(end) = end else { return build };
+        let (caches, sources, dataset) =
+            (Arc::clone(self.caches), self.sources.clone(), self.dataset.clone());
+        let task = async move {
+            let _ends = Ends { runs: &caches.runs, name: &name, _end: end };
+            let _turn = caches.runs.turns[urgency as usize].lock().await;
+            let (stores, stats) =
+                (QueryStores::new(Arc::clone(&sources.buckets)), QueryStats::default());
+            let lookup = Lookup {
+                caches: &caches,
+                sources: &sources,
+                stores: &stores,
+                stats: &stats,
+                dataset: &dataset,
+                columns: &[],
+                may_block: true,
+            };
+            work(&lookup).await;
+        };
+        self.caches.runs.spawner.task("index run", task.boxed());
+        build
     }
 }
 
@@ -105,14 +170,32 @@ impl OpenFile<'_> {
             return Ok(Some(run));
         }
         self.lookup.allow_blocking()?;
-        let name = self.run_name(index)?;
-        let Some(file) = runs.directory.open(&name) else { return Ok(None) };
-        let Ok(run) = Run::open(file, xxh3_64(name.as_bytes()), &self.layout).map(Arc::new) else {
-            runs.directory.remove(&name);
-            return Ok(None);
-        };
-        lock(&runs.open).put(id, Arc::clone(&run), 0);
-        Ok(Some(run))
+        let run = self.open_run(&self.run_name(index)?);
+        run.iter().for_each(|run| lock(&runs.open).put(id, Arc::clone(run), 0));
+        Ok(run)
+    }
+
+    fn open_run(&self, name: &str) -> Option<Arc<Run>> {
+        let directory = &self.lookup.caches.runs.directory;
+        let run = Run::open(directory.open(name)?, xxh3_64(name.as_bytes()));
+        run.inspect_err(|_| directory.remove(name)).ok().map(Arc::new)
+    }
+
+    /// Returns its run with the name, for a task that has the turn to build one.
+    pub(super) async fn stored_run(
+        &self,
+        index: &Index,
+        epoch: u64,
+    ) -> Result<(String, Arc<Run>), Miss> {
+        let (runs, name) = (&self.lookup.caches.runs, self.run_name(index)?);
+        if let Some(run) = self.open_run(&name) {
+            return Ok((name, run));
+        }
+        // Two builds of one run would write the same file.
+        let (_, ends) = runs.list_build(&name, Urgency::Background);
+        let _ends = Ends { runs, name: &name, _end: ends.ok_or(Miss::NeedsScan)? };
+        runs.directory.finish(&name, self.write_run(index, &name, epoch).await);
+        Ok((name.clone(), self.open_run(&name).ok_or(Miss::NeedsScan)?))
     }
 
     /// Deletes a corrupt run, so that the next lookup builds it again.
@@ -130,35 +213,18 @@ impl OpenFile<'_> {
             return Ok(build.clone());
         }
         runs.directory.check_space(self.run_bytes(index))?;
-        let (end, ended) = oneshot::channel();
-        let build = Build { urgency, ended: ended.shared() };
-        let known = lock(&runs.builds).entry(name.clone()).or_insert_with(|| build.clone()).clone();
-        if !known.ended.ptr_eq(&build.ended) {
-            return Ok(known);
-        }
-        let (caches, sources) = (Arc::clone(lookup.caches), lookup.sources.clone());
-        let (dataset, index, epoch) =
-            (lookup.dataset.clone(), index.clone(), runs.directory.epoch());
+        let (index, epoch) = (index.clone(), runs.directory.epoch());
         let (file, key, layout) = (Arc::clone(&self.file), self.key, Arc::clone(&self.layout));
-        let task = async move {
-            let _ends = Ends { runs: &caches.runs, name: &name, _end: end };
-            let _turn = caches.runs.turns[urgency as usize].lock().await;
-            let (stores, stats) =
-                (QueryStores::new(Arc::clone(&sources.buckets)), QueryStats::default());
-            let lookup = Lookup {
-                caches: &caches,
-                sources: &sources,
-                stores: &stores,
-                stats: &stats,
-                dataset: &dataset,
-                columns: &[],
-                may_block: true,
-            };
-            let file = OpenFile { lookup: &lookup, file, key, layout };
-            caches.runs.directory.finish(&name, file.write_run(&index, &name, epoch).await);
-        };
-        runs.spawner.task("index run", task.boxed());
-        Ok(build)
+        Ok(lookup.start_build(name.clone(), urgency, move |lookup| {
+            Box::pin(async move {
+                let file = OpenFile { lookup, file, key, layout };
+                lookup
+                    .caches
+                    .runs
+                    .directory
+                    .finish(&name, file.write_run(&index, &name, epoch).await);
+            })
+        }))
     }
 
     /// Returns the columns that a run is built from, ascending.

@@ -11,6 +11,7 @@ use alluvium_types::LogIndex;
 
 use super::files::{FileRow, OpenFile};
 use super::history::HistoryAt;
+use super::merged::{Cover, Covering, Part};
 use super::parts::Parts;
 use super::probe::{KeyRange, Probe};
 use super::run::{Entry, Run};
@@ -19,6 +20,8 @@ use super::{BYTES_MAX, EXAMINED_MAX, Lookup, Miss, ROWS_MAX};
 
 /// The most rows of runs that one lookup waits for.
 const AWAITED_ROWS_MAX: u64 = 4 << 20;
+/// If one range is in the pages of more files, those get a merged run too.
+const PAGED_FILES_MAX: usize = 4;
 
 /// Where a visible row is.
 enum Place {
@@ -69,8 +72,9 @@ struct Search<'a> {
     lookup: &'a Lookup<'a>,
     probe: &'a Probe,
     parts: &'a Parts,
+    cover: Arc<Cover>,
     history: HistoryAt<'a>,
-    /// The files that were read, by their numbers, with their runs.
+    /// The files without a merged run that were read, by their numbers, with their own runs.
     files: BTreeMap<usize, (OpenFile<'a>, Option<Arc<Run>>)>,
     /// The rows of files that were checked against the tombstones.
     examined: usize,
@@ -80,6 +84,17 @@ struct Search<'a> {
 impl Lookup<'_> {
     /// Returns the visible rows that a probe selects, in the order of a scan.
     pub async fn probe(&self, probe: &Probe) -> Result<Vec<RecordBatch>, Miss> {
+        let version = self.caches.runs.directory.version();
+        match self.search(probe).await {
+            // A merge may have replaced a run that it was about to read.
+            Err(Miss::NeedsScan) if self.caches.runs.directory.version() != version => {
+                self.search(probe).boxed().await
+            }
+            found => found,
+        }
+    }
+
+    async fn search(&self, probe: &Probe) -> Result<Vec<RecordBatch>, Miss> {
         let parts = self.parts()?;
         let history = self.history(&parts, &probe.index)?;
         let files = BTreeMap::new();
@@ -87,6 +102,7 @@ impl Lookup<'_> {
             lookup: self,
             probe,
             parts: &parts,
+            cover: self.cover(&parts.files, &probe.index)?,
             history,
             files,
             examined: 0,
@@ -103,9 +119,7 @@ impl Lookup<'_> {
                 return Err(Miss::NeedsScan);
             }
         }
-        let rows = search.read(places).await?;
-        self.stats.note_files(search.files.len(), parts.files.len() - search.files.len());
-        Ok(rows)
+        search.read(places).await
     }
 }
 
@@ -123,8 +137,17 @@ impl Search<'_> {
                 && !range.is_empty()
                 && (!probe.index.is_primary() || file.keys.overlaps(range))
         };
-        let mut files =
-            Vec::from_iter((0..parts.files.len()).filter(|it| may_have(it, &hits.range)));
+        let (cover, mut reached, mut paged) = (Arc::clone(&self.cover), Vec::new(), Vec::new());
+        for (place, own) in cover.runs.iter().enumerate().filter(|it| !it.1.is_empty()) {
+            if own.numbers.iter().flatten().any(|it| may_have(it, &hits.range)) {
+                let discard =
+                    || self.lookup.caches.runs.replace(std::slice::from_ref(&own.merged.name));
+                self.examined += self.add_run(&own.merged.run, &own.numbers, hits, discard)?;
+                reached.push(Part::Merged(place));
+            }
+        }
+        let is_left = |it: &usize| cover.places[*it].is_none() && may_have(it, &hits.range);
+        let mut files = Vec::from_iter((0..parts.files.len()).filter(is_left));
         probe.sort(&mut files, |number| &parts.files[*number].keys);
         for number in files {
             if !may_have(&number, &hits.range) {
@@ -140,18 +163,52 @@ impl Search<'_> {
                 self.files.insert(number, (file, run));
             }
             self.examined += match &self.files[&number] {
-                (file, Some(run)) => self.add_run(number, file, run, hits)?,
-                (file, None) => self.add_pages(number, file, hits).await?,
+                (file, Some(run)) => {
+                    reached.push(Part::File(number));
+                    self.add_run(run, &[Some(number)], hits, || {
+                        file.discard_run(&probe.index, run)
+                    })?
+                }
+                (file, None) => {
+                    let examined = self.add_pages(number, file, hits).await?;
+                    paged.extend(examined.map(|_| Part::File(number)));
+                    examined.unwrap_or(0)
+                }
             };
+        }
+        if PAGED_FILES_MAX < paged.len() {
+            reached.append(&mut paged);
+        }
+        if 1 < reached.len() && cover.may_merge() {
+            self.merge(&reached);
         }
         Ok(())
     }
 
+    fn merge(&self, reached: &[Part]) {
+        let with_kind = |&part: &Part| {
+            let (number, narrow) = match part {
+                Part::File(number) => (number, &self.files[&number].0.layout.narrow[..]),
+                Part::Merged(place) => {
+                    let Covering { merged, numbers, .. } = &self.cover.runs[place];
+                    (*numbers.iter().flatten().next().expect("it was reached"), merged.narrow())
+                }
+            };
+            ((self.parts.files[number].record.schema_version.0, narrow), part)
+        };
+        self.lookup.merge(&self.cover, &self.probe.index, reached.iter().map(with_kind).collect());
+    }
+
     async fn built_run(&mut self, file: &OpenFile<'_>) -> Result<Arc<Run>, Miss> {
+        if self.cover.listed_at != self.lookup.caches.runs.directory.version() {
+            return Err(Miss::NeedsScan);
+        }
         let index = &self.probe.index;
         self.awaited_rows += file.file.rows;
         if AWAITED_ROWS_MAX < self.awaited_rows {
-            for file in &self.parts.files {
+            for (file, _) in
+                self.parts.files.iter().zip(&self.cover.places).filter(|it| it.1.is_none())
+            {
                 let file = self.lookup.open(file, index).await?;
                 if file.layout.pages.is_none() && file.run(index)?.is_none() {
                     file.build_run(index, Urgency::Background)?;
@@ -167,19 +224,21 @@ impl Search<'_> {
         file.run(index)?.ok_or(Miss::NeedsScan)
     }
 
-    /// Returns the number of rows that it has examined.
+    /// Returns the number of rows that it has examined. `numbers` are those of the run's files.
     fn add_run(
         &self,
-        number: usize,
-        file: &OpenFile<'_>,
-        run: &Arc<Run>,
+        run: &Run,
+        numbers: &[Option<usize>],
         hits: &mut Hits<'_>,
+        discard: impl FnOnce(),
     ) -> Result<usize, Miss> {
         let (range, mut examined, mut found) = (hits.range.clone(), 0, 0);
         let mut add = |entry: &Entry<'_>| {
             examined += 1;
             let deleted_at = self.deleted_at(&entry.key[entry.key_start..], examined)?;
-            if deleted_at <= file.file.visible_after.max(entry.written_at) {
+            if let Some(number) = *numbers.get(entry.member).ok_or(Miss::NeedsScan)?
+                && deleted_at <= self.parts.files[number].visible_after.max(entry.written_at)
+            {
                 let row = FileRow { position: entry.position, values: entry.values.into() };
                 hits.push(entry.key.to_vec(), Place::File(number, row))?;
                 found += 1;
@@ -191,25 +250,27 @@ impl Search<'_> {
             outcome = add(entry);
             outcome == Ok(true)
         })
-        .inspect_err(|_| file.discard_run(&self.probe.index, run))?;
+        .inspect_err(|_| discard())?;
         hits.narrow();
         outcome.map(|_| examined)
     }
 
-    /// Returns the number of rows that it has examined.
+    /// Returns the number of rows that it has examined, unless it has read no page.
     async fn add_pages(
         &self,
         number: usize,
         file: &OpenFile<'_>,
         hits: &mut Hits<'_>,
-    ) -> Result<usize, Miss> {
+    ) -> Result<Option<usize>, Miss> {
         let pages = file.layout.pages.as_ref().ok_or(Miss::NeedsScan)?;
         let (mut pages, mut examined) = (Vec::from_iter(pages.within(&hits.range)), 0);
+        let mut has_read = false;
         self.probe.sort(&mut pages, |page| &page.keys);
         for page in pages {
             if hits.range.is_empty() || !page.keys.overlaps(&hits.range) {
                 continue;
             }
+            has_read = true;
             let keys = file.key_index(page, &self.probe.index).await?;
             let (mut ranks, mut found) = (keys.within(&hits.range), 0);
             let is_descending = self.probe.is_descending();
@@ -229,7 +290,7 @@ impl Search<'_> {
             }
             hits.narrow();
         }
-        Ok(examined)
+        Ok(has_read.then_some(examined))
     }
 
     fn deleted_at(&self, key: &[u8], examined: usize) -> Result<LogIndex, Miss> {
@@ -264,12 +325,31 @@ impl Search<'_> {
         }
         let mut bytes_left =
             BYTES_MAX.saturating_sub(unsealed.iter().map(|it| slice_bytes(&it.1)).sum());
-        let mut batches = Vec::new();
-        for (number, mut rows) in sealed {
-            let (file, run) = &self.files[&number];
-            rows.sort_by_key(|it| it.position);
-            batches.push(file.rows(&rows, run.as_deref(), &mut bytes_left).await?);
+        let (mut batches, cover) = (Vec::new(), &self.cover);
+        let read =
+            self.files.len() + sealed.keys().filter(|it| cover.places[**it].is_some()).count();
+        sealed.values_mut().for_each(|rows| rows.sort_by_key(|it| it.position));
+        let mut sealed = sealed.into_iter().peekable();
+        while let Some((number, mut rows)) = sealed.next() {
+            let Some(place) = cover.places[number] else {
+                let (file, run) = &self.files[&number];
+                batches.push(file.rows(&rows, run.as_deref(), &mut bytes_left).await?);
+                continue;
+            };
+            let file = self.lookup.open(&self.parts.files[number], &self.probe.index).await?;
+            let merged = &cover.runs[place].merged;
+            if merged.narrow() != file.layout.narrow {
+                self.lookup.caches.runs.replace(std::slice::from_ref(&merged.name));
+                return Err(Miss::NeedsScan);
+            }
+            if file.wants_only_narrow() {
+                while let Some((_, more)) = sealed.next_if(|it| cover.places[it.0] == Some(place)) {
+                    rows.extend(more);
+                }
+            }
+            batches.push(file.rows(&rows, Some(&merged.run), &mut bytes_left).await?);
         }
+        self.lookup.stats.note_files(read, self.parts.files.len() - read);
         unsealed.sort_by_key(|it| it.0);
         batches.extend(unsealed.into_iter().map(|it| it.1));
         Ok(batches)

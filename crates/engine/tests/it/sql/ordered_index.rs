@@ -161,6 +161,80 @@ async fn a_run_survives_a_restart_is_rebuilt_when_corrupt_and_goes_with_an_erasu
     node.shutdown().await.expect("stops");
 }
 
+/// Runs a query until one merged run has replaced all others, and returns that.
+async fn merged_run(node: &Node, root: &tempfile::TempDir, query: &str) -> PathBuf {
+    let merged = async {
+        loop {
+            check_like_a_scan(node, query, None).await;
+            let has_runs = root.path().join("node/index-runs").exists();
+            if let Some([only]) = has_runs.then(|| runs(root)).as_deref()
+                && only.extension().is_none()
+                && only.to_string_lossy().contains("_merged_")
+            {
+                return only.clone();
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_mins(1), merged).await.expect("the runs are merged")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_whose_keys_overlap_get_one_run_that_follows_their_changes() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let (node, caller) = (open(&root).await, Caller::named("test"));
+    run(&node, "ALTER SYSTEM PAUSE JOB compact").await;
+    run(&node, "CREATE TABLE t (s text, v int, list int[], PRIMARY KEY (s, v))").await;
+    let add = async |node: &Node, versions: std::ops::Range<i32>| {
+        for v in versions {
+            let rows = format!("md5(i::text), {v}, ARRAY[i, {v}] FROM generate_series(0, 49) s(i)");
+            run(node, &format!("INSERT INTO t SELECT {rows}")).await;
+            node.seal(&caller, "t").await.expect("seals");
+        }
+    };
+    let query = "SELECT v FROM t WHERE s = md5('7') ORDER BY v";
+    let compare = async |node: &Node, as_of| {
+        for sql in [
+            query,
+            "SELECT * FROM t WHERE s IN (md5('7'), md5('8')) ORDER BY s, v",
+            "SELECT max(v) FROM t WHERE s = md5('7')",
+            "SELECT list FROM t WHERE s = md5('7') AND v = 3",
+            "SELECT s, v FROM t ORDER BY s DESC, v DESC LIMIT 9",
+        ] {
+            check_like_a_scan(node, sql, as_of).await;
+        }
+    };
+    add(&node, 0..6).await;
+    let first = merged_run(&node, &root, query).await;
+    let deleted_at = run(&node, "DELETE FROM t WHERE s = md5('7') AND v IN (1, 5)").await.index;
+    compare(&node, None).await;
+    add(&node, 6..12).await;
+    let second = merged_run(&node, &root, query).await;
+    assert_ne!(first, second);
+    assert_eq!(numbers(&node, query).await.concat(), [0, 2, 3, 4, 6, 7, 8, 9, 10, 11]);
+    for as_of in [None, Some(deleted_at), Some(LogIndex(deleted_at.0 - 1))] {
+        compare(&node, as_of).await;
+    }
+    node.shutdown().await.expect("stops");
+
+    let (built, node) = (std::fs::read(&second).expect("readable"), open(&root).await);
+    compare(&node, None).await;
+    assert_eq!(runs(&root), std::slice::from_ref(&second));
+    node.shutdown().await.expect("stops");
+
+    let mut corrupt = built.clone();
+    corrupt[..built.len() - 12_288].iter_mut().step_by(1_000).for_each(|byte| *byte ^= 1);
+    alluvium_stdx::durable::write(&second, &corrupt).expect("writable");
+    let node = open(&root).await;
+    let third = merged_run(&node, &root, query).await;
+    assert!(std::fs::read(third).is_ok_and(|it| it != corrupt));
+    node.compact(&caller, "t").await.expect("compacts");
+    for as_of in [None, Some(deleted_at)] {
+        compare(&node, as_of).await;
+    }
+    node.shutdown().await.expect("stops");
+}
+
 mod slow {
     #[tokio::test(flavor = "multi_thread")]
     async fn runs_equal_a_scan_through_writes_seals_and_compactions() {
