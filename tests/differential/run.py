@@ -56,7 +56,9 @@ def batches(seed: int, statements: int) -> Iterator[list[Case]]:
 def run_case(case: Case, trial: Trial, summary: Summary) -> Iterator[Failure]:
     """Yields the failures. Stops once the tables of the two databases may differ."""
     scans = [scan(table) for table in case.tables]
-    for statement in (*scans, *case.statements):
+    for number, statement in enumerate((*scans, *case.statements)):
+        if number % 4 == 3:
+            trial.alluvium.corrupt_runs()
         history = tuple(trial.history)
         outcome = trial.run(statement)
         if statement not in scans or outcome.verdict is not Verdict.SAME:

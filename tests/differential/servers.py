@@ -17,6 +17,7 @@ sys.path.append(str(Path(__file__).resolve().parent.with_name("import")))
 
 import differences
 import psycopg
+from index_runs import corrupt_runs
 from ports import free_port
 from results import Result
 
@@ -176,6 +177,9 @@ class Alluvium(Server):
     def restart(self) -> None:
         self.stop()
         self.start()
+
+    def corrupt_runs(self) -> None:
+        corrupt_runs(self.directory / "data")
 
     def seal(self, table: str) -> None:
         self.post(f"/catalog/datasets/by-name/{table}/seal", {})

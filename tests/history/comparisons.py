@@ -147,6 +147,12 @@ def lookup(trial: Trial, s: Step):
     if result := select(trial, s, f"{s.table} WHERE {table.now.first.name} = {key}", None, found):
         rows = [row for row in table.now.rows if row[FIRST] == key]
         check_rows("lookup", result, table.now.columns, rows)
+        if s.one_in(2, "corruption"):
+            trial.counts["outcomes", "corrupt runs"] += trial.lake.node.corrupt_runs()
+        source = f"{s.table} WHERE {table.now.first.name} BETWEEN {key} AND {key + 3}"
+        rows = [row for row in table.now.rows if row[FIRST] in range(key, key + 4)]
+        if result := select(trial, s, source, None, found):
+            check_rows("range", result, table.now.columns, rows)
 
 
 @comparison(6, "history", "names")

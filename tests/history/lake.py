@@ -13,6 +13,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).parent.with_name("import")))
 
 import psycopg
+from index_runs import corrupt_runs
 from model import MAIN, User
 from ports import free_port
 from servers import WAIT_SECONDS, Process
@@ -100,6 +101,9 @@ class Node(Process):
     def kill(self):
         self.disconnect()
         super().kill()
+
+    def corrupt_runs(self) -> int:
+        return corrupt_runs(self.data)
 
     def disconnect(self):
         for connection in filter(None, [self.http, *self.sessions.values()]):
