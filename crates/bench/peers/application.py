@@ -1,11 +1,13 @@
 """Sends the statements of an event-sourced application to a new Alluvium or PostgreSQL."""
 
 import os
+import signal
 import statistics
 import sys
+import time
 
 from exchange import answer, peak_bytes
-from servers import GIVEN, Servers, sql
+from servers import GIVEN, SCRATCH, Servers, postgres_programs, sql
 from workloads import SCRIPT, pgbench, read_workload, statements
 
 ROWS = int(GIVEN["rows"])
@@ -32,21 +34,48 @@ def start_postgres(servers: Servers, setup: list[str]) -> str:
     return url
 
 
+def runs() -> set[str]:
+    """Returns the names of Alluvium's index runs, also of those that are being written."""
+    return {path.name for path in SCRATCH.glob("node-1/index-runs/*")}
+
+
+def warm_up(url: str, length: tuple[str, str]) -> None:
+    while True:
+        before = runs()
+        pgbench(url, *length)
+        if runs() == before and not any(name.endswith(".tmp") for name in before):
+            return
+
+
+def start_writes(servers: Servers, url: str, script: str) -> None:
+    path = SCRATCH / "writes.sql"
+    path.write_text(VARIABLES + script)
+    line = ["-n", "-M", "prepared", "-c", "2", "-R", GIVEN["writes"], "-T", "3600", "-f", str(path)]
+    servers.start(postgres_programs() / "pgbench", *line, url, stop=signal.SIGKILL)
+
+
 def main() -> None:
     setup, scripts = read_workload("application.sql")
     start = {"alluvium": start_alluvium, "postgres": start_postgres}[sys.argv[1]]
     with Servers() as servers:
         url, rates, failures = start(servers, statements(setup)), {}, 0
+        warming = 0.0
         os.sync()
+        if "writes" in GIVEN:
+            start_writes(servers, url, scripts["a transaction of three statements"])
         for name, script in scripts.items():
             SCRIPT.write_text(VARIABLES + script)
+            begun = time.monotonic()
             connecting = pgbench(url, "-t", "1")[3]
             length = "-T", str(int(GIVEN["seconds"]) + round(connecting))
-            pgbench(url, *length)
+            warm_up(url, length)
+            warming += time.monotonic() - begun
             _, failed, rates[name], _ = pgbench(url, *length)
             failures += failed
+        if "writes" in GIVEN and os.waitpid(servers.pids[-1], os.WNOHANG)[0]:
+            raise SystemExit("the writes have ended early")
         mean = statistics.geometric_mean(rates.values())
-        answer(mean, None, peak_bytes(servers.pids[0]), failed=failures, **rates)
+        answer(mean, None, peak_bytes(servers.pids[0]), failed=failures, warming=warming, **rates)
 
 
 main()

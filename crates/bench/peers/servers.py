@@ -108,6 +108,7 @@ class Servers(ExitStack):
             line = ["serve", "--data-dir", str(parent / f"node-{node}"), "--answer-cache", "0"]
             line += ["--listen", "127.0.0.1:0", "--postgres", "127.0.0.1:0", "--log-level", "error"]
             line += ["--peer", "127.0.0.1:0"] if nodes > 1 else []
+            line += ["--memory", GIVEN["memory"]] if "memory" in GIVEN else []
             line += ["--join", first["peer"]] if first else []
             output = self.start(GIVEN["binary"], *line).stdout
             assert output is not None

@@ -37,6 +37,7 @@ These take many minutes and run only when named; with `all` they write the whole
   python       the Python package against DuckDB
   pgbench      SELECT, UPDATE and INSERT of one row against PostgreSQL
   application  the statements of an event-sourced application against PostgreSQL
+  stress       the same with ten times the rows in 2 GiB, and beside steady writes
   analytics    25 queries on events against DuckDB
   ingest       loading CSV against DuckDB; importing and following PostgreSQL and MariaDB
   backup       backup and restore against a file copy

@@ -20,7 +20,7 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The benchmarks that have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 22] = [
+const OWN_PARTS: [&str; 23] = [
     "bench sql",
     "bench tpch",
     "bench tpch-1",
@@ -36,6 +36,7 @@ const OWN_PARTS: [&str; 22] = [
     "bench python",
     "bench pgbench",
     "bench application",
+    "bench stress",
     "bench analytics",
     "bench ingest",
     "bench backup",

@@ -92,6 +92,13 @@ mod slow {
     }
 
     #[test]
+    fn stress_has_a_verdict_for_each_goal() {
+        let text = quick("stress");
+        let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();
+        assert_eq!(verdicts, 2, "{text}");
+    }
+
+    #[test]
     fn ingest_has_a_verdict_for_each_goal_or_says_what_is_not_installed() {
         let text = quick("ingest");
         let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();
