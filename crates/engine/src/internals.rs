@@ -89,8 +89,8 @@ pub async fn scrub<F: Future<Output = ()> + Send>(
     crate::integrity::scrub::pass(node.integrity(), throttle).await
 }
 
-pub fn key_write(node: &Node, text: &str) -> Option<alluvium_query::KeyWrite> {
-    node.executor().tables.query.key_write(&text.into())
+pub fn literal_insert(node: &Node, text: &str) -> Option<alluvium_query::LiteralInsert> {
+    node.executor().tables.query.literal_insert(&text.into())
 }
 
 pub async fn plan_change(node: &Node, text: &str) -> Result<(LogIndex, Change), Error> {

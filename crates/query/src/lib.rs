@@ -24,8 +24,8 @@ mod kept;
 // DML, DDL, `GRANT` and other changes; prepared statements.
 mod statement;
 
-// The writes that run without a plan of their own.
-mod keyed;
+// `INSERT` of constants, which needs no plan.
+mod literal_insert;
 
 // From the text of a query to a running plan.
 mod plan;
@@ -80,7 +80,7 @@ pub use distributed::cluster::{
 pub use engine::activity::{QueryReport, WriteProgress};
 pub use engine::{QueryConfig, QueryEngine};
 pub use exec::stream::QueryStream;
-pub use keyed::{KeyUpdate, KeyWrite, LiteralInsert};
+pub use literal_insert::LiteralInsert;
 pub use plan::formula::Formula;
 pub use statement::checks::{CHECKED_TABLE, violations, violations_with};
 pub use statement::clones::{CatalogStatement, NewClone};

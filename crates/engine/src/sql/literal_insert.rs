@@ -43,7 +43,7 @@ impl SqlExecutor {
                 .proposer
                 .check_unchanged(caller, dataset)
                 .map(|()| Written { index: at, count: 0 }),
-            _ => appender.finish().await,
+            _ => appender.finish_combined().await,
         }
     }
 
@@ -86,7 +86,7 @@ impl SqlExecutor {
 }
 
 /// Returns whether one of some columns of a table is `GENERATED ALWAYS`.
-pub(super) fn is_generated(
+fn is_generated(
     view: &dyn View,
     table: DatasetKey,
     is_meant: impl Fn(&String) -> bool,

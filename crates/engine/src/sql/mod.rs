@@ -10,7 +10,6 @@ pub(crate) mod held;
 pub(crate) mod history;
 mod indexes;
 pub(crate) mod intake;
-mod key_update;
 pub(crate) mod literal_insert;
 pub(crate) mod lock_wait;
 pub(crate) mod query;

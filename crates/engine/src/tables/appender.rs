@@ -18,7 +18,6 @@ use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::replay::{Operation, sequence_conflict};
 use crate::log::targets::Target;
-use crate::tables::conflicts::keys_of;
 use crate::tables::ddl::Tables;
 use crate::tables::defaults::COMPUTED_BYTES_MAX;
 use crate::tables::upload::Upload;
@@ -55,18 +54,8 @@ pub struct Appender {
     checked_bytes_max: u64,
     /// See [`RowCheck::keeping_keys`].
     keeps_keys: bool,
-    /// Set if the rows were computed from those with their keys.
-    read: Option<KeyRead>,
     /// What defaults are evaluated with, once a retry may have other rows because of them.
     varying: Option<Box<Pending>>,
-}
-
-/// The read of an update. Its commit fails if one of its keys has changed since.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct KeyRead {
-    pub(crate) at: LogIndex,
-    /// As [`ReadSet::can_restart`].
-    pub(crate) can_restart: bool,
 }
 
 impl Appender {
@@ -245,11 +234,6 @@ impl Appender {
             Box::pin(self.upsert_first_row()).await?;
         }
         let (mut reads, mut activity) = (ReadSet::default(), Activity::named("(an append)"));
-        if let (Some(KeyRead { at, can_restart }), Some(table)) = (self.read, &self.table) {
-            (reads.at, reads.can_restart) = (at, can_restart);
-            let keys = KeyList::of(&keys_of(&table.target.schema, &self.waiting)?);
-            reads.add_keys(&self.tables, table.dataset(), &keys).await?;
-        }
         let mut write = WriteSet { may_be_combined, ..self.take_table()?.into() };
         reads.add_expected(&self.caller, write.tables[0].dataset());
         let committed = match count {
@@ -367,16 +351,7 @@ impl Tables {
             checked_bytes: 0,
             checked_bytes_max: u64::MAX,
             keeps_keys: false,
-            read: None,
             varying: None,
         }
-    }
-
-    /// Returns the upsert of an update by key. The caller holds a lease on its read.
-    pub(crate) fn updater(&self, caller: &Caller, target: Target, read: KeyRead) -> Appender {
-        let plain = self.appender(caller.clone(), target.record.name.as_str(), true);
-        let mut table = TableWrite::new(self, caller, target);
-        table.is_upsert = true;
-        Appender { table: Some(table), read: Some(read), ..plain }
     }
 }

@@ -5,24 +5,29 @@ use alluvium_types::DatasetKey;
 use tokio::sync::{Mutex, MutexGuard};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Keys share this many locks.
+/// Keys share this many locks, and so do tables.
 const LOCKS: u16 = 1_024;
 
-#[derive(Debug)]
+/// A statement holds at most one of each kind until its commit, and takes that of a table first.
+#[derive(Debug, Default)]
 pub(crate) struct KeyLocks {
-    // Each is held from a statement's read to its commit, and never together with another.
-    locks: Vec<Mutex<()>>,
+    pub(crate) tables: Locks,
+    pub(crate) keys: Locks,
 }
 
-impl Default for KeyLocks {
+#[derive(Debug)]
+pub(crate) struct Locks(Vec<Mutex<()>>);
+
+impl Default for Locks {
     fn default() -> Self {
-        Self { locks: (0..LOCKS).map(|_| Mutex::new(())).collect() }
+        Self((0..LOCKS).map(|_| Mutex::new(())).collect())
     }
 }
 
-impl KeyLocks {
-    pub(crate) async fn lock(&self, dataset: DatasetKey, key: &[u8]) -> MutexGuard<'_, ()> {
-        let [low, high, ..] = xxh3_64_with_seed(key, dataset.incarnation.0).to_le_bytes();
-        self.locks[usize::from(u16::from_le_bytes([low, high]) % LOCKS)].lock().await
+impl Locks {
+    pub(crate) async fn lock(&self, dataset: DatasetKey, hash: u32) -> MutexGuard<'_, ()> {
+        let mixed = xxh3_64_with_seed(&hash.to_le_bytes(), dataset.incarnation.0);
+        let [low, high, ..] = mixed.to_le_bytes();
+        self.0[usize::from(u16::from_le_bytes([low, high]) % LOCKS)].lock().await
     }
 }

@@ -15,11 +15,18 @@ use alluvium_types::{Constraint, LogIndex, Rights, Role, Schema};
 
 use super::QueryEngine;
 use crate::kept::Shape;
+use crate::literal_insert::LiteralInsert;
 use crate::plan::formula::Formula;
 use crate::statement::Change;
 use crate::statement::describe::Described;
 
 impl QueryEngine {
+    /// Returns an `INSERT` of constants. Nothing is read but the statement cache.
+    #[must_use]
+    pub fn literal_insert(&self, sql: &Statement) -> Option<LiteralInsert> {
+        LiteralInsert::of(sql, &self.planner.statements)
+    }
+
     /// Returns the formula of a generated column of a table.
     ///
     /// # Errors

@@ -83,7 +83,8 @@ async fn is_looked_up(lake: &Lake, text: &str, values: &[i64]) -> bool {
     let sql = Statement::from(text)
         .with_values(values.iter().map(|it| Some(Literal::Integer(*it))).collect());
     let (mut results, mut is_complete) = (Vec::new(), false);
-    for indexes in ["on", "off"] {
+    // A plan is kept from the second run, and one with a pinned value from the third.
+    for indexes in ["on", "on", "on", "off"] {
         let settings = Some(Arc::new([("enable_indexscan".to_owned(), indexes.to_owned())].into()));
         let result = async {
             let stream = lake
@@ -96,7 +97,8 @@ async fn is_looked_up(lake: &Lake, text: &str, values: &[i64]) -> bool {
         results
             .push(Box::pin(result).await.map_err(|error: alluvium_query::Error| error.to_string()));
     }
-    assert_eq!(results[0], results[1], "{text} with {values:?}");
+    results.dedup();
+    assert_eq!(results.len(), 1, "{text} with {values:?}: {results:?}");
     is_complete
 }
 
@@ -114,6 +116,10 @@ async fn a_kept_plan_gives_what_a_scan_gives() {
         "SELECT n FROM t WHERE id = $1 AND id = $2",
         "SELECT n = -2, v FROM t WHERE (n BETWEEN 0 AND 50 AND (id = $1))",
         "SELECT n FROM t WHERE n IS DISTINCT FROM $2 AND id = $1",
+        "SELECT n FROM t WHERE id = $1 + 2",
+        "SELECT n FROM t WHERE id = $1 OFFSET 1",
+        "SELECT count(*) FROM t WHERE id = $1",
+        "SELECT 'now'::timestamp IS NULL FROM t WHERE id = $1",
     ];
     let planned = [
         "SELECT n FROM t WHERE id = $1 AND n = 10 OR id = 3",
@@ -121,13 +127,9 @@ async fn a_kept_plan_gives_what_a_scan_gives() {
         "SELECT n FROM t WHERE NOT id = $1",
         "SELECT n FROM t x (n, id) WHERE id = $1",
         "SELECT n FROM t WHERE id = $1 LIMIT 1 FOR UPDATE",
-        "SELECT n FROM t WHERE id = $1 + 2",
         "SELECT n FROM t WHERE CASE WHEN true AND id = $1 AND true THEN false ELSE true END",
-        "SELECT n FROM t WHERE id = $1 OFFSET 1",
         "SELECT n FROM t x WHERE t.id = $1",
-        "SELECT count(*) FROM t WHERE id = $1",
         "SELECT now() IS NULL, current_user FROM t WHERE id = $1",
-        "SELECT 'now'::timestamp IS NULL FROM t WHERE id = $1",
         "SELECT (SELECT max(n) FROM t) FROM t WHERE id = $1",
         "SELECT 1 / (n - n) FROM t WHERE id = $1",
     ];
@@ -137,7 +139,7 @@ async fn a_kept_plan_gives_what_a_scan_gives() {
             is_looked_up(&lake, text, &[key, 7]).await;
         }
     }
-    // Statements of one template share a pattern, but no constant.
+    // Statements of one shape share a plan, but no constant.
     for (id, limit) in [(1, 0), (1, 99), (2, 0), (2, 99)] {
         let text = format!("SELECT n = {limit} FROM t WHERE n > {limit} AND id = {id}");
         assert!(is_looked_up(&lake, &text, &[]).await, "{text}");

@@ -15,8 +15,8 @@ use crate::lake::{Lake, Row, keyed_schema, rows};
 
 /// An answer that is not over with its first batch.
 const LONG: &str = "SELECT value FROM generate_series(1, 100000) ORDER BY value";
-/// It sorts, so it may need as much memory as any other.
-const SHORT: &str = "SELECT 1 AS one ORDER BY one";
+/// It sorts, and its plan cannot be kept, so it may need as much memory as any other.
+const SHORT: &str = "SELECT value AS one FROM generate_series(1, 1) ORDER BY one";
 
 fn request(lake: &Lake, memory_bytes: usize) -> QueryRequest {
     let timeout = Some(Duration::from_millis(300));

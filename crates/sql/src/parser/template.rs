@@ -1,4 +1,4 @@
-//! A statement with slots in place of the constants that change from run to run (ADR 0096).
+//! An `INSERT` with one row of slots in place of its rows of constants (ADR 0096).
 //!
 //! Its template is found without parsing it, so statements that differ only in those can share what
 //! was made of one tree. A slot stands only where any expression may.
@@ -38,17 +38,12 @@ pub struct Template<'a> {
 }
 
 impl Sql {
-    /// Returns the template of an `UPDATE`, whose slots are the right operands of equalities,
-    /// assignments and sums; or that of an `INSERT` of constants, with one row.
+    /// Returns the template of an `INSERT` of constants.
     #[must_use]
     pub fn template(&self) -> Option<Template<'_>> {
-        use Token::{Eq, Minus, Plus};
-        let empty =
-            Template { sql: self, slots: Vec::new(), further_rows: 0..0, constants: Vec::new() };
-        match Cursor::new(self.words()).which(0, &["UPDATE", "INSERT"])? {
-            "UPDATE" => Some(empty.with_operands(|it| matches!(it, Eq | Plus | Minus))),
-            _ => empty.with_rows(),
-        }
+        Cursor::new(self.words()).is(0, "INSERT").then_some(())?;
+        Template { sql: self, slots: Vec::new(), further_rows: 0..0, constants: Vec::new() }
+            .with_rows()
     }
 
     /// Returns the number of its tokens, which bounds the depth of its tree.
@@ -124,25 +119,6 @@ impl Template<'_> {
             at = slot.map_or(at + 1, |slot| slot.end);
             Some(slot.is_none().then_some(token))
         })
-    }
-
-    /// Makes a slot of each constant that follows one of some operators.
-    fn with_operands(mut self, is_operator: impl Fn(&Token) -> bool) -> Self {
-        let (tokens, mut at) = (self.sql.words(), 1);
-        while at < tokens.len() {
-            let mut operand = Cursor { tokens, at };
-            let found =
-                is_operator(&tokens[at - 1].token).then(|| constant(&mut operand, self.sql));
-            match found.flatten() {
-                Some(value) => {
-                    self.slots.push(at..operand.at);
-                    self.constants.push(value);
-                    at = operand.at;
-                }
-                None => at += 1,
-            }
-        }
-        self
     }
 
     /// Reads the first `VALUES` list, if all its rows have the same number of constants.

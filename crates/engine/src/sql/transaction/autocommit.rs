@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_query::{Change, IndexStatement, KeyWrite, Statement};
+use alluvium_query::{Change, IndexStatement, Statement};
 use alluvium_state_machine::predicate_hash;
 use alluvium_types::limits::UNCHANGED_KEYS_MAX;
 use alluvium_types::{DatasetKey, DefinitionFault, LogIndex, Rejection};
 use futures::future::BoxFuture;
+use tokio::sync::MutexGuard;
 
 use super::Isolation;
 use crate::api::{Caller, Written};
@@ -18,6 +19,7 @@ use crate::sql::intake::is_temporary;
 use crate::sql::query::SqlExecutor;
 use crate::sql::transaction::Transaction;
 use crate::sql::transaction::returning::Returned;
+use crate::tables::key_locks::Locks;
 use crate::tables::write::key_list::KeyList;
 use crate::tables::write::read_set::ReadSet;
 use crate::tables::write::retry::STALE;
@@ -122,7 +124,14 @@ pub(crate) struct Request<'a> {
     table: Option<DatasetKey>,
     /// See [`Transaction::hold`].
     held: Vec<(DatasetKey, bool)>,
-    turn: Option<tokio::sync::MutexGuard<'a, ()>>,
+    table_turn: Option<MutexGuard<'a, ()>>,
+    key_turn: KeyTurn<'a>,
+}
+
+/// The place of a statement among those of this node that change the same key.
+struct KeyTurn<'a> {
+    locks: &'a Locks,
+    held: Option<MutexGuard<'a, ()>>,
 }
 
 impl<'a> Request<'a> {
@@ -141,7 +150,8 @@ impl<'a> Request<'a> {
             is_wanted: None,
             table: None,
             held: Vec::new(),
-            turn: None,
+            table_turn: None,
+            key_turn: KeyTurn { locks: &executor.tables.key_locks.keys, held: None },
         }
     }
 
@@ -174,26 +184,16 @@ impl<'a> Request<'a> {
     async fn run(&mut self, reads: &mut ReadSet) -> Result<Executed, Error> {
         let Self { executor, caller, sql, .. } = *self;
         // The statements of this node that have conflicted run one after the other.
-        if let Some(table) = self.table.filter(|_| self.turn.is_none() && !reads.was_long) {
-            self.turn = Some(executor.tables.key_locks.lock(table, &[]).await);
+        let has_turn = self.table_turn.is_some() || self.key_turn.held.is_some();
+        if let Some(table) = self.table.filter(|_| !has_turn && !reads.was_long) {
+            self.table_turn = Some(executor.tables.key_locks.tables.lock(table, 0).await);
         }
-        if self.turn.is_none()
+        if self.table.is_none()
             && executor.session.as_ref().is_none_or(|session| session.has_default_names())
+            && let Some(insert) = executor.tables.query.literal_insert(sql)
+            && let Some(added) = Box::pin(executor.insert_literals(caller, &insert)).await?
         {
-            let done = match executor.tables.query.key_write(sql) {
-                Some(KeyWrite::Insert(insert)) => {
-                    let added = Box::pin(executor.insert_literals(caller, &insert)).await?;
-                    added.map(|it| Executed::of("INSERT", &it))
-                }
-                Some(KeyWrite::Update(update)) => {
-                    let changed = Box::pin(executor.update_by_key(caller, reads, &update)).await?;
-                    changed.map(|it| Executed::of("UPDATE", &it))
-                }
-                None => None,
-            };
-            if let Some(done) = done {
-                return Ok(done);
-            }
+            return Ok(Executed::of("INSERT", &added));
         }
         let analyzed = match self.analyzed.take() {
             Some(analyzed) => *analyzed,
@@ -227,7 +227,8 @@ impl<'a> Request<'a> {
         }
         transaction.reads = ReadSet { at, ..std::mem::take(reads) };
         let table = changed_table(&change).map(str::to_owned);
-        let done = Box::pin(transaction.run_alone(caller, change, accepts)).await;
+        let done =
+            Box::pin(transaction.run_alone(caller, change, accepts, &mut self.key_turn)).await;
         if done.is_err() {
             self.held =
                 transaction.activity.holds.iter().map(|(table, hold)| (*table, hold.1)).collect();
@@ -286,6 +287,7 @@ impl Transaction {
         caller: &Caller,
         change: Change,
         accepts: Accepts<'_>,
+        turn: &mut KeyTurn<'_>,
     ) -> Result<Executed, Error> {
         let table = changed_table(&change).map(|name| self.writable(name)).transpose()?;
         let table = table.map(|it| it.record.dataset).filter(|it| !is_new(*it));
@@ -326,6 +328,12 @@ impl Transaction {
                 form == Form::KeyedChange && !self.executor.proposer.can_reserve()?
             }
         };
+        // If it has had to wait, the commit finds its conflict, and the next attempt has the turn.
+        if let Some(dataset) = table.filter(|_| turn.held.is_none() && form != Form::Append)
+            && let Some(hash) = self.reads.only_key(dataset)
+        {
+            turn.held = Some(turn.locks.lock(dataset, hash).await);
+        }
         let count = caller.session.map(|_| done.count);
         let write = WriteSet { count, may_be_row_command, ..WriteSet::default() };
         Ok(Executed { index: self.finish(write).await?, ..done })

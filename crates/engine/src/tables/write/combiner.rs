@@ -55,6 +55,9 @@ struct Held {
     tables: Tables,
     /// `None` once the turn is over.
     group: Option<Group>,
+    /// The writes that conflict with its commit. In another turn they could overtake it, and have
+    /// it rejected for all of its callers.
+    deferred: Vec<(Member, Reply)>,
 }
 
 impl Combiner {
@@ -82,7 +85,8 @@ impl Tables {
                 let queue = groups.entry(group.clone()).or_default();
                 if queue.in_flight < IN_FLIGHT_MAX {
                     queue.in_flight += 1;
-                    let held = Held { tables: self.clone(), group: Some(group) };
+                    let held =
+                        Held { tables: self.clone(), group: Some(group), deferred: Vec::new() };
                     return Ok(Combined::Alone(Some(Turn(Some(Box::new(held))))));
                 }
                 if let Some(member) = member {
@@ -137,7 +141,8 @@ impl Held {
         let group = self.group.take()?;
         let mut groups = self.tables.combiner.groups();
         let queue = groups.get_mut(&group).expect("it has this turn");
-        let next = member::take_compatible(&mut queue.waiting);
+        queue.waiting.splice(0..0, std::mem::take(&mut self.deferred));
+        let next = member::take_compatible(&mut queue.waiting, &mut self.deferred);
         if !next.is_empty() {
             self.group = Some(group);
             return Some(next);

@@ -27,7 +27,7 @@ use alluvium_types::{
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
 use futures::TryStreamExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 
 use crate::api::Caller;
 use crate::error::Error;
@@ -85,6 +85,11 @@ impl WriteSet {
         tables: &Tables,
         activity: &mut Activity,
     ) -> Result<(), Error> {
+        if !self.tables.is_empty() && self.tables.iter().all(TableWrite::is_checked_and_small) {
+            // Their entries can then share a sync.
+            let staged = join_all(self.tables.iter_mut().map(|it| it.stage_small(tables))).await;
+            return staged.into_iter().collect();
+        }
         // What cannot be sealed holds the log until the commit, so it comes last.
         self.tables.sort_by_key(|table| !table.changes.rows.is_spilled());
         for nth in 0..self.tables.len() {

@@ -78,6 +78,12 @@ impl ReadSet {
         is_new(dataset) || self.tables.contains_key(&dataset)
     }
 
+    /// Returns the hash of the key of a table, if it depends on exactly one.
+    pub(crate) fn only_key(&self, dataset: DatasetKey) -> Option<u32> {
+        let [hash] = self.keys.get(&dataset)?.named.as_ref()?.hashes[..] else { return None };
+        Some(hash)
+    }
+
     /// Makes the commit fail if a table has changed. Fails at once if that is known already.
     pub(crate) fn add_table(&mut self, cx: &Context, dataset: DatasetKey) -> Result<(), Error> {
         if self.covers(dataset) {

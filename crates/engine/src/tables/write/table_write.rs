@@ -245,6 +245,42 @@ impl TableWrite {
         Ok(())
     }
 
+    pub(super) fn is_checked_and_small(&self) -> bool {
+        self.is_admitted && self.small_rows().is_some()
+    }
+
+    /// Stages all of a write that [is small](Self::is_checked_and_small), in as few parts as it can.
+    pub(super) async fn stage_small(&mut self, tables: &Tables) -> Result<(), Error> {
+        self.confirm(tables).await?;
+        let rows = std::mem::take(&mut self.changes.rows);
+        let rows = rows.in_memory().expect("they are few").to_vec();
+        if !rows.is_empty() && tables.proposer.can_reserve()? && self.hides_only(&rows)? {
+            self.is_upsert = true;
+            self.take_hidden();
+        }
+        self.stage(tables, Checked::stored(rows), false).await?;
+        self.await_files().await?;
+        self.stage_keys(tables).await
+    }
+
+    /// Returns whether it deletes the keys of some rows and no others, as an upsert does.
+    fn hides_only(&self, rows: &[RecordBatch]) -> Result<bool, Error> {
+        let hidden = &self.changes.hidden;
+        Ok(!hidden.is_empty()
+            && hidden.len() == rows.iter().map(RecordBatch::num_rows).sum::<usize>()
+            && BTreeSet::from_iter(keys_of(&self.target.schema, rows)?) == **hidden)
+    }
+
+    /// Takes the deleted keys. A later check of unique values still ignores their rows.
+    fn take_hidden(&mut self) -> Arc<BTreeSet<Vec<u8>>> {
+        let hidden = std::mem::take(&mut self.changes.hidden);
+        if let Some(rules) = self.rules.as_mut().filter(|it| it.has_unique() && !hidden.is_empty())
+        {
+            rules.replaced = Arc::clone(&hidden);
+        }
+        hidden
+    }
+
     fn key_encoder(&self) -> Result<Option<KeyEncoder>, Error> {
         Ok(self.is_upsert.then(|| KeyEncoder::new(&self.target.schema)).transpose()?)
     }
@@ -271,12 +307,7 @@ impl TableWrite {
 
     /// Stages the deleted keys, if there are any left.
     pub(super) async fn stage_keys(&mut self, tables: &Tables) -> Result<(), Error> {
-        if let Some(rules) =
-            self.rules.as_mut().filter(|it| it.has_unique() && !self.changes.hidden.is_empty())
-        {
-            rules.replaced = Arc::clone(&self.changes.hidden);
-        }
-        let keys = Arc::unwrap_or_clone(std::mem::take(&mut self.changes.hidden));
+        let keys = Arc::unwrap_or_clone(self.take_hidden());
         let (dataset, blocks) = (self.dataset(), blocks_of(Vec::from_iter(keys))?);
         if blocks.is_empty() {
             return Ok(());
@@ -363,11 +394,7 @@ impl TableWrite {
                 block.as_bytes().clone(),
             )));
         };
-        // An upsert hides the keys of its rows, and no others.
-        let is_upsert = self.is_upsert
-            || hidden.len() == rows.num_rows()
-                && BTreeSet::from_iter(keys_of(&self.target.schema, std::slice::from_ref(&rows))?)
-                    == **hidden;
+        let is_upsert = self.is_upsert || self.hides_only(std::slice::from_ref(&rows))?;
         if !is_upsert && !hidden.is_empty() {
             return Ok(None);
         }

@@ -117,6 +117,35 @@ async fn written(node: &Node, sql: &str) -> String {
     }
 }
 
+/// Checks that no statement is planned again, also in a transaction.
+async fn check_reused(kept: &Node, prng: &mut Prng) {
+    for sql in QUERIES {
+        let (before, sql) = (planned(kept), filled(sql, prng));
+        shown(kept.sql(&sql, SqlOptions::default()).await).await;
+        assert_eq!(planned(kept), before, "it was planned: {sql}");
+    }
+    let mut transaction =
+        kept.begin(Caller::named("test"), Isolation::Snapshot).await.expect("begins");
+    for sql in WRITES.iter().cycle().take(14) {
+        let (before, sql) = (planned(kept), filled(sql, prng));
+        let is_done = transaction.execute(&sql).await.is_ok();
+        assert!(!is_done || planned(kept) <= before + 1, "it was planned: {sql}");
+    }
+    for sql in QUERIES.map(|it| filled(it, prng)) {
+        let expected = shown(transaction.sql(&sql, scanning()).await).await;
+        assert_eq!(
+            shown(transaction.sql(&sql, SqlOptions::default()).await).await,
+            expected,
+            "{sql}"
+        );
+    }
+}
+
+async fn check_like_a_scan(node: &Node, scanned: &Node, sql: &str) {
+    let expected = shown(scanned.sql(sql, scanning()).await).await;
+    assert_eq!(shown(node.sql(sql, SqlOptions::default()).await).await, expected, "{sql}");
+}
+
 async fn compare(dialect: &str) {
     let roots = [(); 2].map(|()| tempfile::tempdir().expect("temporary directory"));
     let (kept, anew) = (create(&roots[0], dialect).await, create(&roots[1], dialect).await);
@@ -132,32 +161,13 @@ async fn compare(dialect: &str) {
                 .expect("seals");
         }
         for sql in QUERIES.iter().skip(step % 4).step_by(4) {
-            let sql = filled(sql, &mut prng);
-            let expected = shown(anew.sql(&sql, scanning()).await).await;
-            assert_eq!(shown(kept.sql(&sql, SqlOptions::default()).await).await, expected, "{sql}");
+            check_like_a_scan(&kept, &kept, &filled(sql, &mut prng)).await;
         }
     }
-    for sql in QUERIES {
-        let (before, sql) = (planned(&kept), filled(sql, &mut prng));
-        shown(kept.sql(&sql, SqlOptions::default()).await).await;
-        assert_eq!(planned(&kept), before, "it was planned: {sql}");
+    for sql in ["SELECT * FROM events ORDER BY s, v", "SELECT * FROM accounts ORDER BY id"] {
+        check_like_a_scan(&kept, &anew, sql).await;
     }
-    let mut transaction =
-        kept.begin(Caller::named("test"), Isolation::Snapshot).await.expect("begins");
-    for sql in WRITES.iter().cycle().take(14) {
-        let (before, sql) = (planned(&kept), filled(sql, &mut prng));
-        let is_done = transaction.execute(&sql).await.is_ok();
-        assert!(!is_done || planned(&kept) <= before + 1, "it was planned: {sql}");
-    }
-    for sql in QUERIES.map(|it| filled(it, &mut prng)) {
-        let expected = shown(transaction.sql(&sql, scanning()).await).await;
-        assert_eq!(
-            shown(transaction.sql(&sql, SqlOptions::default()).await).await,
-            expected,
-            "{sql}"
-        );
-    }
-    drop(transaction);
+    check_reused(&kept, &mut prng).await;
     for node in [kept, anew] {
         node.shutdown().await.expect("stops");
     }

@@ -189,11 +189,31 @@ async fn concurrent_updates_share_entries_and_lose_no_other_write() {
     let by_key = (1..=24).map(|key| format!("k = {key}"));
     let entries = BTreeSet::from_iter(join_all(by_key.clone().map(updates)).await.concat());
     assert!(entries.len() < 240, "the updates share entries");
-    // A planned statement does not take the key's lock, so only the log can keep these apart.
-    let planned = (1..=6).map(|key| format!("(k = {key})"));
-    join_all(by_key.chain(planned).map(updates)).await;
+    let others = (1..=6).map(|key| format!("k BETWEEN {key} AND {key}"));
+    join_all(by_key.chain(others).map(updates)).await;
     let total = shown(node, "SELECT sum(v) || ' updates' FROM t").await;
     assert!(total.contains("540 updates"), "{total}");
+    node.clone().shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statements_of_any_form_on_one_key_queue_and_all_commit() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = &open(&root).await;
+    run(node, "CREATE TABLE t (k int PRIMARY KEY, v int)").await;
+    run(node, "INSERT INTO t VALUES (1, 0)").await;
+    let forms = [
+        "UPDATE t SET v = v + 1 WHERE k = 1",
+        "UPDATE t SET v = abs(v) + 1 WHERE k = 2 - 1 RETURNING v",
+        "INSERT INTO t VALUES (1, 1) ON CONFLICT (k) DO UPDATE SET v = t.v + 1",
+    ];
+    let client = |nth: usize| async move {
+        for _ in 0..4 {
+            assert_eq!(run(node, forms[nth % 3]).await.count, 1);
+        }
+    };
+    join_all((0..48).map(client)).await;
+    assert!(shown(node, "SELECT v || ' updates' FROM t").await.contains("192 updates"));
     node.clone().shutdown().await.expect("stops");
 }
 

@@ -1,10 +1,9 @@
 //! Compares the rows of a literal `INSERT` with those that the planner gives.
 
 use alluvium_engine::internals::{
-    key_write, new_rows, placed, plan_change, table_rows, target_schema,
+    literal_insert, new_rows, placed, plan_change, table_rows, target_schema,
 };
 use alluvium_engine::{Caller, Error, Node, SqlOptions};
-use alluvium_query::KeyWrite;
 use alluvium_types::Schema;
 use arrow::array::RecordBatch;
 
@@ -32,7 +31,7 @@ async fn planned(node: &Node, sql: &str, schema: &Schema) -> Result<RecordBatch,
 
 /// Returns whether the statement takes the short path, after checking that it makes no difference.
 async fn is_literal(node: &Node, sql: &str) -> bool {
-    let Some(KeyWrite::Insert(insert)) = key_write(node, sql) else { return false };
+    let Some(insert) = literal_insert(node, sql) else { return false };
     let Ok(schema) = target_schema(node, insert.table()).await else { return false };
     let Some(rows) = table_rows(&insert, &schema, &Default::default()) else { return false };
     let expected = planned(node, sql, &schema).await;

@@ -20,20 +20,10 @@ fn shown(text: &str) -> Option<(String, usize)> {
 
 #[test]
 fn a_slot_stands_only_where_any_expression_may() {
-    for (text, expected, constants) in [
-        (
-            "UPDATE t SET n = n + -5, m = m - 1, o = DEFAULT WHERE id = CAST('7' AS BIGINT)",
-            "UPDATE t SET n = n + ?0, m = m - ?1, o = DEFAULT WHERE id = ?2",
-            3,
-        ),
-        (
-            "INSERT INTO t VALUES (1, NULL), (DEFAULT, 'a'), (-3, TRUE) RETURNING 1",
-            "INSERT INTO t VALUES (?0, ?1) RETURNING 1",
-            6,
-        ),
-    ] {
-        assert_eq!(shown(text), Some((expected.to_owned(), constants)));
-    }
+    assert_eq!(
+        shown("INSERT INTO t VALUES (1, NULL), (DEFAULT, 'a'), (-3, TRUE) RETURNING 1"),
+        Some(("INSERT INTO t VALUES (?0, ?1) RETURNING 1".to_owned(), 6))
+    );
     for rows in ["(1), (1 + 1)", "(1), (1, 2)", "($1)", "()", "(1),"] {
         assert_eq!(shown(&format!("INSERT INTO t VALUES {rows}")), None, "{rows}");
     }
@@ -43,9 +33,7 @@ fn a_slot_stands_only_where_any_expression_may() {
 #[test]
 fn statements_that_differ_only_in_their_constants_have_one_template() {
     let of = |text: &str| hashed(&text.into(), |template, state| template.hash(state));
-    assert_eq!(of("UPDATE t SET n = 1 WHERE id = 1"), of("UPDATE t SET n = 3 WHERE id=-2;"));
     assert_eq!(of("INSERT INTO t VALUES (1, 'a')"), of("INSERT INTO t VALUES (2, NULL), (3, 'c')"));
-    assert_ne!(of("UPDATE t SET n = n * 1"), of("UPDATE t SET n = n * 2"));
     assert_ne!(of("INSERT INTO t VALUES (1), (2)"), of("INSERT INTO t VALUES (1, 2)"));
 }
 

@@ -218,12 +218,17 @@ impl Member {
     }
 }
 
-/// Takes the oldest writes that fit one commit. One that conflicts with those waits for the next.
-pub(super) fn take_compatible<T>(waiting: &mut Vec<(Member, T)>) -> Vec<(Member, T)> {
+/// Takes the oldest writes that fit one commit. Those that conflict with them go to `deferred`.
+pub(super) fn take_compatible<T>(
+    waiting: &mut Vec<(Member, T)>,
+    deferred: &mut Vec<(Member, T)>,
+) -> Vec<(Member, T)> {
     let (mut taken, mut size) = (Vec::<(Member, T)>::new(), Size::default());
     for next in std::mem::take(waiting) {
         let total = size.plus(next.0.size);
-        if total.fits(BYTES_MAX) && taken.iter().all(|it| it.0.is_compatible(&next.0)) {
+        if !taken.iter().all(|it| it.0.is_compatible(&next.0)) {
+            deferred.push(next);
+        } else if total.fits(BYTES_MAX) {
             size = total;
             taken.push(next);
         } else {

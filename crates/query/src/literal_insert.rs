@@ -1,20 +1,28 @@
 //! `INSERT .. VALUES` with only constants, whose rows are built without a query plan.
+//!
+//! A list of rows can be too long for a kept plan. The tree of its template is matched once, and its
+//! pattern is cached (ADR 0096). Nothing here reports an error: whatever does not match, or the
+//! binder might read differently, is left to the planner.
 
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema as ArrowSchema;
+use datafusion::sql::sqlparser::ast;
 use datafusion::sql::sqlparser::ast::{
-    Assignment, AssignmentTarget, ConflictTarget, DoUpdate, Expr, Insert, OnConflict,
-    OnConflictAction, OnInsert, Query, SetExpr, TableObject, Values,
+    Assignment, AssignmentTarget, ConflictTarget, DoUpdate, Expr, Ident, Insert, ObjectName,
+    OnConflict, OnConflictAction, OnInsert, Query, SetExpr, TableObject, Values,
 };
 
+use alluvium_scan::cache::statements::{Key, StatementCache};
+use alluvium_scan::sql::Statement;
 use alluvium_semantics::mode::SqlMode;
-use alluvium_sql::parser::{Constant, Template};
+use alluvium_sql::parser::{self, Constant, Template};
 use alluvium_sql::syntax::{Relation, is_main, normalized};
 
-use super::names::only;
-use super::values::values;
+mod values;
+
+use values::values;
 
 /// An `INSERT` of constant rows, optionally with an `ON CONFLICT` clause that makes it an upsert.
 #[derive(Debug, Clone)]
@@ -25,7 +33,7 @@ pub struct LiteralInsert {
 }
 
 #[derive(Debug)]
-pub(super) struct InsertPattern {
+struct InsertPattern {
     table: String,
     /// Empty if the statement names none.
     columns: Vec<String>,
@@ -41,8 +49,29 @@ struct Conflict {
     assigned: Vec<String>,
 }
 
+/// Returns the only part of a name.
+fn only(name: &ObjectName) -> Option<&Ident> {
+    let [part] = &name.0[..] else { return None };
+    part.as_ident()
+}
+
 impl InsertPattern {
-    pub(super) fn of(insert: &Insert) -> Option<Self> {
+    fn cached(template: &Template<'_>, cache: &StatementCache) -> Option<Arc<Self>> {
+        let key = Key::<Option<Arc<Self>>>::default().and(template);
+        if let Some(cached) = cache.get(&key) {
+            return Option::clone(&cached);
+        }
+        let of_tree = |tree| {
+            let parser::Statement::Write(write) = tree else { return None };
+            let ast::Statement::Insert(insert) = *write else { return None };
+            Self::of(&insert).map(Arc::new)
+        };
+        let pattern = template.parse(of_tree).ok().flatten();
+        cache.put(key, pattern.clone(), 0);
+        pattern
+    }
+
+    fn of(insert: &Insert) -> Option<Self> {
         let Insert {
             insert_token: _,
             optimizer_hints: _,
@@ -144,9 +173,11 @@ impl Conflict {
 }
 
 impl LiteralInsert {
-    pub(super) fn new(pattern: Arc<InsertPattern>, constants: Vec<Constant>) -> Self {
+    pub(crate) fn of(sql: &Statement, cache: &StatementCache) -> Option<Self> {
+        let template = sql.written()?.template()?;
+        let (pattern, constants) = (InsertPattern::cached(&template, cache)?, template.constants);
         assert!(constants.len().is_multiple_of(pattern.width), "a row lacks a value");
-        Self { pattern, constants }
+        Some(Self { pattern, constants })
     }
 
     /// Returns the values at a position of each row.

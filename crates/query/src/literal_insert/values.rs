@@ -1,4 +1,4 @@
-//! Columns from the constants of the statements that run without a query plan.
+//! Columns from the constants of an `INSERT`.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "everything else is left to the planner")]
 
