@@ -208,8 +208,14 @@ impl Types<'_> {
             }
             other => (other.and_then(zone_of), None),
         };
-        for value in values {
+        // PostgreSQL rounds a string to the microseconds of the other side.
+        let is_rounded =
+            self.is_revised() && values.iter().all(|it| unit_of(it) != Some(TimeUnit::Nanosecond));
+        for value in &mut *values {
             match value.data_type() {
+                DataType::Utf8 if is_rounded => {
+                    value.cast_to(&DataType::Timestamp(TimeUnit::Microsecond, zone.clone()));
+                }
                 DataType::Utf8 => {
                     value.read_as(&DataType::Timestamp(TimeUnit::Second, zone.clone()))
                 }
@@ -221,7 +227,10 @@ impl Types<'_> {
                 }
                 _ => {}
             }
-            value.wrap(Internal::Instant, SqlType::Plain(DataType::Decimal128(38, 0)));
+        }
+        if !is_rounded || are_mixed(values) {
+            let instant = SqlType::Plain(DataType::Decimal128(38, 0));
+            values.iter_mut().for_each(|it| it.wrap(Internal::Instant, instant.clone()));
         }
     }
 
