@@ -122,6 +122,8 @@ pub(crate) struct Request<'a> {
     pub(crate) is_wanted: Option<IsWanted<'a>>,
     /// The table that the last attempt has tried to change.
     table: Option<DatasetKey>,
+    /// Its [`ReadSet::overtaken_key`].
+    key: Option<(DatasetKey, u32)>,
     /// See [`Transaction::hold`].
     held: Vec<(DatasetKey, bool)>,
     table_turn: Option<MutexGuard<'a, ()>>,
@@ -132,6 +134,17 @@ pub(crate) struct Request<'a> {
 struct KeyTurn<'a> {
     locks: &'a Locks,
     held: Option<MutexGuard<'a, ()>>,
+}
+
+impl KeyTurn<'_> {
+    /// A statement with priority takes no turn, because the one that has it may be paused.
+    async fn take(&mut self, key: Option<(DatasetKey, u32)>, reads: &ReadSet) {
+        if let Some((dataset, hash)) =
+            key.filter(|_| self.held.is_none() && reads.priority.is_empty())
+        {
+            self.held = Some(self.locks.lock(dataset, hash).await);
+        }
+    }
 }
 
 impl<'a> Request<'a> {
@@ -149,6 +162,7 @@ impl<'a> Request<'a> {
             analyzed: None,
             is_wanted: None,
             table: None,
+            key: None,
             held: Vec::new(),
             table_turn: None,
             key_turn: KeyTurn { locks: &executor.tables.key_locks.keys, held: None },
@@ -162,7 +176,15 @@ impl<'a> Request<'a> {
     }
 
     async fn attempt(&mut self, reads: &mut ReadSet) -> Result<Executed, Error> {
+        let cx = &self.executor.cx;
+        let defined_at = cx.view().defined_at();
         match self.run(reads).await {
+            // An append gets this, before it has an effect, if its table was changed meanwhile.
+            Err(Error::Raft(alluvium_raft::Error::Unavailable))
+                if cx.view().defined_at() != defined_at =>
+            {
+                Err(STALE)
+            }
             // Its names may mean other columns now.
             Err(Error::Rejected(
                 Rejection::SchemaVersion { .. } | Rejection::BaseChanged { .. },
@@ -184,6 +206,7 @@ impl<'a> Request<'a> {
     async fn run(&mut self, reads: &mut ReadSet) -> Result<Executed, Error> {
         let Self { executor, caller, sql, .. } = *self;
         // The statements of this node that have conflicted run one after the other.
+        self.key_turn.take(self.key.filter(|_| !reads.was_long), reads).await;
         let has_turn = self.table_turn.is_some() || self.key_turn.held.is_some();
         if let Some(table) = self.table.filter(|_| !has_turn && !reads.was_long) {
             self.table_turn = Some(executor.tables.key_locks.tables.lock(table, 0).await);
@@ -234,6 +257,7 @@ impl<'a> Request<'a> {
                 transaction.activity.holds.iter().map(|(table, hold)| (*table, hold.1)).collect();
             self.table =
                 table.and_then(|name| Some(transaction.target(&name).ok()?.record.dataset));
+            self.key = transaction.reads.overtaken_key;
             *reads = transaction.reads;
         }
         done.map_err(|error| error.overtaken_at(at))
@@ -329,11 +353,8 @@ impl Transaction {
             }
         };
         // If it has had to wait, the commit finds its conflict, and the next attempt has the turn.
-        if let Some(dataset) = table.filter(|_| turn.held.is_none() && form != Form::Append)
-            && let Some(hash) = self.reads.only_key(dataset)
-        {
-            turn.held = Some(turn.locks.lock(dataset, hash).await);
-        }
+        let table = table.filter(|_| form != Form::Append);
+        turn.take(table.and_then(|it| Some((it, self.reads.only_key(it)?))), &self.reads).await;
         let count = caller.session.map(|_| done.count);
         let write = WriteSet { count, may_be_row_command, ..WriteSet::default() };
         Ok(Executed { index: self.finish(write).await?, ..done })

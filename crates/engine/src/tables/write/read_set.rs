@@ -35,6 +35,8 @@ pub(crate) struct ReadSet {
     pub(crate) was_long: bool,
     /// The table that had already changed when the write came to depend on all of it.
     pub(crate) overtaken: Option<DatasetKey>,
+    /// The hash of the key that had already changed when the write came to depend on it alone.
+    pub(crate) overtaken_key: Option<(DatasetKey, u32)>,
     /// Its requests for priority.
     pub(crate) priority: BTreeMap<DatasetKey, Upload>,
 }
@@ -113,6 +115,8 @@ impl ReadSet {
         let own = few.as_ref().map(|keys| KeySet::of(dataset, keys));
         if let Overlap::Certain(actual) = overlap(tables.cx.view(), dataset, own.as_ref(), self.at)?
         {
+            self.overtaken_key =
+                own.filter(|it| it.hashes.len() == 1).map(|it| (dataset, it.hashes[0]));
             return Err(self.conflict_in(&tables.cx, dataset, actual));
         }
         let (named, checked) = (Some(KeySet { dataset, hashes: Vec::new() }), self.at);

@@ -206,10 +206,11 @@ async fn statements_of_any_form_on_one_key_queue_and_all_commit() {
         "UPDATE t SET v = v + 1 WHERE k = 1",
         "UPDATE t SET v = abs(v) + 1 WHERE k = 2 - 1 RETURNING v",
         "INSERT INTO t VALUES (1, 1) ON CONFLICT (k) DO UPDATE SET v = t.v + 1",
+        "UPDATE t SET v = v + 1 WHERE abs(k) = 1",
     ];
     let client = |nth: usize| async move {
         for _ in 0..4 {
-            assert_eq!(run(node, forms[nth % 3]).await.count, 1);
+            assert_eq!(run(node, forms[nth % forms.len()]).await.count, 1);
         }
     };
     join_all((0..48).map(client)).await;
