@@ -254,7 +254,9 @@ impl QueryScope {
     pub fn allows_indexes(&self) -> bool {
         let is_off =
             |value: &str| ["off", "false"].iter().any(|off| value.eq_ignore_ascii_case(off));
-        !self.setting("enable_indexscan").is_some_and(is_off)
+        // The queries of a write have only the settings of `current_setting`.
+        let settings = self.settings.as_ref().or(self.pending.names.settings.as_ref());
+        !settings.and_then(|it| it.get("enable_indexscan")).is_some_and(|it| is_off(it))
     }
 
     /// Says whether the one who asks may read everything, and so learn what there is.

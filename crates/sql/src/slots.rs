@@ -3,41 +3,66 @@
 //! A statement is bound a second time, with a [substitute](SlotValue::substitute) in each slot. The
 //! substitutes are then [`mark`]ed, and the plan is [`fill`]ed with the first values. If that gives
 //! the first plan, the binder has passed the values on without depending on them.
+//!
+//! That proves little for a string, which the binder may read as a number, an array or a document.
+//! So a string is marked only where it is [known not to](strings).
 
 use sqlparser::ast::BinaryOperator;
 
+mod strings;
+
+use crate::columns::Columns;
 use crate::expr::{Expr, Internal, Kind, Literal, Unary};
 use crate::parser::SlotValue;
 use crate::rel::{Op, Rel};
+use strings::Place;
 
 /// The functions whose binding depends on no constant argument.
 const FUNCTIONS: [&str; 9] =
     ["abs", "coalesce", "concat", "greatest", "least", "lower", "md5", "nullif", "upper"];
 
 /// Marks the literals of a plan that are among some values, each with the number of its slot.
-pub fn mark(rel: &mut Rel, values: &[(usize, SlotValue)]) {
+pub fn mark(rel: &mut Rel, columns: &Columns, values: &[(usize, SlotValue)]) {
+    let has_branches = rel.any(&mut |it| strings::has_branches(&it.op));
+    let place = if has_branches { Place::Other } else { Place::Result };
     rel.each_mut(&mut |rel| {
         if !matches!(rel.op, Op::Limit { .. }) {
-            rel.op.exprs_mut().into_iter().for_each(|it| mark_in(it, true, values));
+            let marker = Marker { columns, values };
+            rel.op.exprs_mut().into_iter().for_each(|it| marker.mark(it, true, place));
         }
     });
 }
 
-fn mark_in(expr: &mut Expr, is_allowed: bool, values: &[(usize, SlotValue)]) {
-    let own = match &expr.kind {
-        Kind::Literal(Literal::Int(number)) => SlotValue::Integer((*number).into()),
-        Kind::Literal(Literal::Integer(number)) => SlotValue::Integer(*number),
-        Kind::Literal(Literal::Text(text)) => SlotValue::Text(text.clone()),
-        Kind::Coerced | Kind::Named(_) => {
-            return expr.args.iter_mut().for_each(|it| mark_in(it, is_allowed, values));
+struct Marker<'a> {
+    columns: &'a Columns,
+    values: &'a [(usize, SlotValue)],
+}
+
+impl Marker<'_> {
+    fn mark(&self, expr: &mut Expr, is_allowed: bool, place: Place) {
+        let own = match &expr.kind {
+            Kind::Literal(Literal::Int(number)) => SlotValue::Integer((*number).into()),
+            Kind::Literal(Literal::Integer(number)) => SlotValue::Integer(*number),
+            Kind::Literal(Literal::Text(text)) if place.takes(text) => {
+                SlotValue::Text(text.clone())
+            }
+            // The second operand only names a column of the result.
+            Kind::Coerced | Kind::Named(_) => {
+                let places = [place, Place::Text];
+                return expr
+                    .args
+                    .iter_mut()
+                    .zip(places)
+                    .for_each(|(it, place)| self.mark(it, is_allowed, place));
+            }
+            _ => {
+                let (is_allowed, place) = (takes_any_value(expr), place.within(expr, self.columns));
+                return expr.args.iter_mut().for_each(|it| self.mark(it, is_allowed, place));
+            }
+        };
+        if let Some((slot, _)) = self.values.iter().find(|it| is_allowed && it.1 == own) {
+            *expr = Kind::Internal(Internal::Slot(*slot)).of([expr.take()]);
         }
-        _ => {
-            let is_allowed = takes_any_value(expr);
-            return expr.args.iter_mut().for_each(|it| mark_in(it, is_allowed, values));
-        }
-    };
-    if let Some((slot, _)) = values.iter().find(|it| is_allowed && it.1 == own) {
-        *expr = Kind::Internal(Internal::Slot(*slot)).of([expr.take()]);
     }
 }
 

@@ -59,6 +59,7 @@ pub(super) struct Compiler<'a> {
     joins: usize,
     is_heavy: bool,
     literal_bytes: usize,
+    held_bytes: usize,
 }
 
 impl Pipeline {
@@ -79,7 +80,18 @@ fn arrow(schema: &DFSchema) -> SchemaRef {
 impl<'a> Compiler<'a> {
     pub(super) fn new(session: &'a SharedSession, scope: &'a QueryScope, given: usize) -> Self {
         let (computed, known, operators, joins, is_heavy, literal_bytes) = Default::default();
-        Self { session, scope, given, computed, known, operators, joins, is_heavy, literal_bytes }
+        Self {
+            session,
+            scope,
+            given,
+            computed,
+            known,
+            operators,
+            joins,
+            is_heavy,
+            literal_bytes,
+            held_bytes: 0,
+        }
     }
 
     pub(super) fn plan(

@@ -47,7 +47,7 @@ pub(crate) struct KeptPlan {
     pub(super) read: ReadNames,
     /// Whether a function of it could take much time or memory, even for few rows.
     pub(crate) is_heavy: bool,
-    /// The size of its literals.
+    /// The size of its largest literal.
     pub(super) literal_bytes: usize,
 }
 

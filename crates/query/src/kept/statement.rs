@@ -133,7 +133,10 @@ impl Planning<'_> {
         let marks =
             Vec::from_iter(tried.iter().copied().zip(others.iter().map(|it| it.value.clone())));
         let second = self.bind(&self.sql.sql().with_slots(others).into()).await.ok()?;
-        let marked = second.queries.iter().map(|it| edited(it, |rel| slots::mark(rel, &marks)));
+        let marked = second
+            .queries
+            .iter()
+            .map(|it| edited(it, |rel| slots::mark(rel, &it.binding.columns, &marks)));
         let marked = Vec::from_iter(marked.map(Arc::new));
         let values = Vec::from_iter(self.shape.slots.iter().map(|it: &Slot| it.value.clone()));
         let is_equal = first.outline == second.outline

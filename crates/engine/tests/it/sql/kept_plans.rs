@@ -25,7 +25,7 @@ const SCHEMA: [&str; 8] = [
 ];
 
 /// `$s` is a stream, `$t` a time, `$u` a UUID, and each `$n` a number.
-const QUERIES: [&str; 16] = [
+const QUERIES: [&str; 17] = [
     "SELECT * FROM accounts WHERE id = $n",
     "SELECT id, n * $n - -3 AS m FROM accounts WHERE team = $n ORDER BY m DESC, id",
     "SELECT id FROM accounts WHERE id > $n ORDER BY id LIMIT 3 OFFSET 1",
@@ -41,6 +41,7 @@ const QUERIES: [&str; 16] = [
     "SELECT amount FROM events WHERE s = $s AND v = (SELECT n FROM accounts WHERE id = $n)",
     "SELECT id FROM accounts WHERE id = $n UNION ALL SELECT id FROM accounts WHERE mail = 'm$n' ORDER BY id",
     "SELECT * FROM masked WHERE team = $n ORDER BY id",
+    "SELECT id FROM accounts WHERE mail = lower('M$n')",
     "SELECT total FROM totals WHERE s = $s",
 ];
 
@@ -206,6 +207,75 @@ async fn a_value_that_decides_a_plan_is_not_taken_from_an_earlier_statement() {
         }
     }
     node.shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_string_is_read_in_its_own_way_whichever_came_first() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let (node, uuid) = (open(&root).await, "00000000-0000-4000-8000-00000000000A");
+    let columns =
+        "id int PRIMARY KEY, n numeric(10, 2), b bytea, d date, j jsonb, u uuid, l text[]";
+    run(&node, &format!("CREATE TABLE t ({columns})")).await;
+    let row = format!("1, NULL, 'a', '2020-01-01', '{{\"a\": 1}}', '{uuid}', '{{a}}'");
+    run(&node, &format!("INSERT INTO t VALUES ({row})")).await;
+    let cases = [
+        ("b = @", ["\\x62", "\\x61"]),
+        ("@::bytea", ["a", "\\x61"]),
+        ("b || @", ["a", "\\x61"]),
+        ("coalesce(n, @)", ["1", "1.505"]),
+        ("CASE WHEN id = 1 THEN @ ELSE n END", ["1", "1.505"]),
+        ("n FROM t WHERE id = 1 UNION ALL SELECT @", ["1", "1.505"]),
+        ("l || @", ["x", "{p,q}"]),
+        ("j || @", ["x", "{\"b\": 2}"]),
+        ("nullif(u, @)", ["x", uuid]),
+        ("u = @", ["x", uuid]),
+        ("d + @::interval", ["1 microsecond", "1 day"]),
+    ];
+    for dialect in ["alluvium", "postgresql"] {
+        run(&node, &format!("ALTER SYSTEM SET dialect = '{dialect}'")).await;
+        for (item, [one, other]) in cases {
+            for (alias, values) in [("x", [one, one, other]), ("y", [other, other, one])] {
+                for item in values.map(|it| item.replace('@', &format!("'{it}'"))) {
+                    let sql = format!("SELECT {item} AS {alias} FROM t WHERE id = 1 ORDER BY 1");
+                    check_like_a_scan(&node, &node, &sql).await;
+                }
+            }
+        }
+    }
+    for byte in ["11", "12", "13"] {
+        run(&node, &format!("UPDATE t SET b = '\\x{byte}'::bytea WHERE id = 1")).await;
+        assert_eq!(numbers(&node, "SELECT length(b) FROM t").await, [[1]]);
+    }
+    for _ in 0..3 {
+        let before = planned(&node);
+        assert_eq!(
+            numbers(&node, "SELECT 1 FROM t WHERE id = 1 AND j::text < lpad('x', 99999, '~')")
+                .await,
+            [[1]]
+        );
+        assert_eq!(planned(&node), before + 1, "a large constant is not kept");
+    }
+    node.shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_insert_runs_again_when_its_table_changes_meanwhile() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = &create(&root, "postgresql").await;
+    let insert = |client| async move {
+        for id in (100 * client..).take(20) {
+            run(node, &format!("INSERT INTO accounts (id) VALUES ({id})")).await;
+        }
+    };
+    let alter = async {
+        for _ in 0..10 {
+            run(node, "ALTER TABLE accounts ADD COLUMN e int").await;
+            run(node, "ALTER TABLE accounts DROP COLUMN e").await;
+        }
+    };
+    tokio::join!(join_all((1..=6).map(insert)), alter);
+    assert_eq!(numbers(node, "SELECT count(*) FROM accounts").await, [[130]]);
+    node.clone().shutdown().await.expect("stops");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,7 @@
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
-use datafusion::common::{DFSchema, not_impl_err};
+use datafusion::common::{DFSchema, ScalarValue, not_impl_err};
 use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Volatility};
@@ -21,6 +21,8 @@ const RANDOM: [&str; 4] = ["gen_random_uuid", "random", "uuid", "uuidv4"];
 const LIGHT: [&str; 3] = ["concat", "gen_random_uuid", "md5"];
 /// An expression is evaluated and dropped on an ordinary stack.
 const DEPTH_MAX: usize = 40;
+/// The strings and arrays of a plan, also computed ones. The cache takes all plans to be small.
+const HELD_BYTES_MAX: usize = 16 * 1024;
 
 fn plain_name(call: &ScalarFunction) -> &str {
     call.name().strip_prefix(QUALIFIER).unwrap_or(call.name())
@@ -101,10 +103,14 @@ impl Compiler<'_> {
         }
         expr.apply(|part| {
             self.is_heavy |= is_heavy(part);
-            self.literal_bytes =
-                self.literal_bytes.max(part.as_literal().map_or(0, |it| it.size()));
+            let bytes = part.as_literal().map_or(0, |it| it.size());
+            self.literal_bytes = self.literal_bytes.max(bytes);
+            self.held_bytes += bytes.saturating_sub(size_of::<ScalarValue>());
             Ok(TreeNodeRecursion::Continue)
         })?;
+        if HELD_BYTES_MAX < self.held_bytes {
+            return Err(Unkept::Never);
+        }
         let hoisted = expr.clone().transform_down(|part| {
             if matches!(part, Expr::Alias(_) | Expr::Placeholder(_)) || !is_slotted(&part) {
                 return Ok(Transformed::no(part));
