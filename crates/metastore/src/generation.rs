@@ -21,6 +21,7 @@ use crate::file_hints::FileHints;
 use crate::file_lists::FileLists;
 use crate::recent::Recent;
 use crate::tuning::{block_cache, database_options, read_options};
+use crate::uploads::Uploads;
 use crate::{layout, recent};
 
 mod compaction;
@@ -45,6 +46,7 @@ pub(crate) struct Generation {
     dir: PathBuf,
     state: Mutex<State>,
     recent: Recent,
+    uploads: Uploads,
     pub(crate) file_hints: FileHints,
     pub(crate) file_lists: FileLists,
     /// Dropped when the database is closed: the last field, for fields are dropped in their order.
@@ -114,6 +116,7 @@ impl Generation {
             dir,
             state,
             recent,
+            uploads: Uploads::default(),
             file_hints: FileHints::default(),
             file_lists: FileLists::default(),
             open: None,
@@ -171,7 +174,7 @@ impl Generation {
         digest: StateDigest,
     ) -> Result<(), StoreError> {
         let mut batch = WriteBatch::default();
-        let mut kept = Vec::new();
+        let (mut kept, mut uploads) = (Vec::new(), Vec::new());
         for (at, write) in writes {
             let key = layout::version_key(at.table, &at.key, at.version);
             match &write {
@@ -188,10 +191,12 @@ impl Generation {
             }
             if recent::is_kept(at.table) {
                 kept.push((at, write));
+            } else if at.table == Table::Upload {
+                uploads.push((at.key, write));
             }
         }
         let writing = self.recent.writing(kept);
-        self.write(batch, &raft, digest)?;
+        self.uploads.change(uploads, || self.write(batch, &raft, digest))?;
         {
             let mut state = self.state();
             (state.raft, state.digest) = (raft, digest);

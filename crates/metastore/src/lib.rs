@@ -23,6 +23,7 @@ mod pointer;
 mod recent;
 mod store;
 mod tuning;
+mod uploads;
 
 pub use changes::Changed;
 pub use store::{OpenOptions, RocksStore};

@@ -16,6 +16,32 @@ use crate::tuning::read_options;
 const STEPS_BEFORE_SEEK: usize = 8;
 
 impl Generation {
+    fn scan_stored(
+        &self,
+        range: &ScanRange<'_>,
+        at: LogIndex,
+    ) -> Result<Vec<(Key, Vec<u8>)>, ViewError> {
+        let table = range.table;
+        let mut iterator = self.iterator(range);
+        let mut found = Vec::new();
+        while found.len() < range.limit
+            && let Some((stored, value)) = iterator.item()
+        {
+            let (version, value) = self.parse(stored, value).map_err(boxed(table))?;
+            if version.version > at {
+                iterator.seek(layout::version_key(table, &version.key, at));
+                continue;
+            }
+            let value = value.map(<[u8]>::to_vec);
+            skip_key(&mut iterator, &layout::key_prefix(table, &version.key));
+            if let Some(value) = value {
+                found.push((version.key, value));
+            }
+        }
+        iterator.status().map_err(|error| self.view_error(table, error))?;
+        Ok(found)
+    }
+
     /// Reads the version of a key that `at` sees; none when no version is stored there. A latest-only table's is zero.
     fn stored_at(
         &self,
@@ -97,25 +123,10 @@ impl View for Generation {
         range: &ScanRange<'_>,
         at: LogIndex,
     ) -> Result<Vec<(Key, Vec<u8>)>, ViewError> {
-        let table = range.table;
-        let mut iterator = self.iterator(range);
-        let mut found = Vec::new();
-        while found.len() < range.limit
-            && let Some((stored, value)) = iterator.item()
-        {
-            let (version, value) = self.parse(stored, value).map_err(boxed(table))?;
-            if version.version > at {
-                iterator.seek(layout::version_key(table, &version.key, at));
-                continue;
-            }
-            let value = value.map(<[u8]>::to_vec);
-            skip_key(&mut iterator, &layout::key_prefix(table, &version.key));
-            if let Some(value) = value {
-                found.push((version.key, value));
-            }
+        match range.table == Table::Upload {
+            true => self.uploads.scan(range, |all| self.scan_stored(all, at)),
+            false => self.scan_stored(range, at),
         }
-        iterator.status().map_err(|error| self.view_error(table, error))?;
-        Ok(found)
     }
 
     fn probe(&self, range: &ScanRange<'_>, at: LogIndex) -> Result<Option<(Key, bool)>, ViewError> {
