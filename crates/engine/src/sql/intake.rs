@@ -49,7 +49,7 @@ impl Intake {
             name: target.record.name.to_string(),
             columns: columns.to_vec(),
             schema: alluvium_rows::to_arrow(&target.schema),
-            defaults: SizedDefaults::of(&view, target, columns)?,
+            defaults: SizedDefaults::of(&executor.tables, &pending.catalog, target, columns)?,
             rounding: executor.tables.rounding_check(&view, target)?,
             seen: Arc::new(for_defaults(pending)),
             mode: pending.mode(&view)?,

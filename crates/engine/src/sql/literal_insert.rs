@@ -1,9 +1,9 @@
 //! The path of `INSERT .. VALUES` with only literals: straight to the appender, without a query
 //! plan or a read index.
 
-use alluvium_query::{Defaults, LiteralInsert};
+use alluvium_query::LiteralInsert;
 use alluvium_query::{NewRows, SqlMode};
-use alluvium_state_machine::{View, catalog};
+use alluvium_state_machine::{Preview, View, catalog};
 use alluvium_types::{DatasetKey, ErrorKind, Generated, LogIndex, Schema, SequenceDefault};
 use arrow::array::RecordBatch;
 use futures::StreamExt;
@@ -12,6 +12,7 @@ use crate::api::{Caller, SqlOptions, Written};
 use crate::error::Error;
 use crate::sql::intake::{Intake, placed};
 use crate::sql::query::SqlExecutor;
+use crate::tables::defaults::SizedDefaults;
 
 impl SqlExecutor {
     /// Appends constants that need a query plan. As for any append, the log compares the rows of a
@@ -59,16 +60,18 @@ impl SqlExecutor {
             return Ok(None);
         };
         let mut appender = self.tables.appender(caller.clone(), insert.table(), insert.is_upsert());
-        let schema = match appender.schema().await {
-            Ok(schema) => schema,
+        let target = match appender.target().await {
+            Ok(target) => target,
             // The planner would wait for a leader a second time.
             Err(error) if error.kind() == ErrorKind::Unavailable => return Err(error),
             Err(_) => return Ok(None),
         };
-        let Some((rows, given)) = table_rows(insert, &schema, &self.mode()?) else {
+        let schema = &target.schema;
+        let Some((rows, given)) = table_rows(insert, schema, &self.mode()?) else {
             return Ok(None);
         };
-        let defaults = Defaults::of(self.cx.view(), (dataset, &schema), &given)?;
+        let defaults =
+            SizedDefaults::of(&self.tables, &Preview::default(), target, &given)?.defaults;
         let is_omitted = |(column, _): &(String, _)| insert.omits(column);
         // The planner knows the keyword `DEFAULT`, and refuses values for `GENERATED ALWAYS`.
         if !defaults.columns().is_empty()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use alluvium_query::{Defaults, Pending, QueryRequest, SqlMode};
 use alluvium_rows::{omitted, vector};
-use alluvium_state_machine::{Previewed, View, catalog};
+use alluvium_state_machine::{Preview, Previewed, View, catalog};
 use alluvium_types::Schema;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions};
 use arrow::buffer::BooleanBuffer;
@@ -31,7 +31,7 @@ const SAMPLE_ROWS: usize = 32;
 /// Some defaults of a table, and what is known of their size.
 #[derive(Debug, Clone)]
 pub(crate) struct SizedDefaults {
-    pub(crate) defaults: Defaults,
+    pub(crate) defaults: Arc<Defaults>,
     row_bytes: Option<u64>,
 }
 
@@ -52,8 +52,18 @@ struct Completion {
 
 impl SizedDefaults {
     /// Returns the defaults of the columns that are not among `given`.
-    pub(crate) fn of(view: &dyn View, table: &Target, given: &[String]) -> Result<Self, Error> {
-        let defaults = Defaults::of(view, (table.record.dataset, &table.schema), given)?;
+    pub(crate) fn of(
+        tables: &Tables,
+        catalog: &Preview,
+        table: &Target,
+        given: &[String],
+    ) -> Result<Self, Error> {
+        let read = || Self::read(&Previewed::new(tables.cx.view(), catalog), table, given);
+        tables.query.derived(catalog, &(table.version(), given), read).map(Arc::unwrap_or_clone)
+    }
+
+    fn read(view: &dyn View, table: &Target, given: &[String]) -> Result<Self, Error> {
+        let defaults = Arc::new(Defaults::of(view, (table.record.dataset, &table.schema), given)?);
         if defaults.columns().is_empty() {
             return Ok(Self { defaults, row_bytes: Some(0) });
         }
@@ -207,11 +217,12 @@ impl Tables {
         let (rows, masks) = omitted::split(rows);
         let view = Previewed::new(self.cx.view(), seen.catalog.as_ref());
         let given = Vec::from_iter(rows.schema_ref().fields().iter().map(|it| it.name().clone()));
-        let (missing, mut masked) = (SizedDefaults::of(&view, target, &given)?, Vec::new());
+        let (missing, mut masked) =
+            (SizedDefaults::of(self, &seen.catalog, target, &given)?, Vec::new());
         for (column, mask) in masks {
             let others = target.schema.fields.iter().map(|it| it.name.clone());
             let others = Vec::from_iter(others.filter(|name| *name != column));
-            masked.push((SizedDefaults::of(&view, target, &others)?, mask));
+            masked.push((SizedDefaults::of(self, &seen.catalog, target, &others)?, mask));
         }
         masked.retain(|it| !it.0.defaults.is_empty());
         if missing.defaults.is_empty() && masked.is_empty() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use alluvium_query::{HashJoin, Pairing, Part, Pending, QueryRequest, Scan};
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::{Definition, LogIndex, Object, Property, Step};
+use alluvium_types::{DatasetKey, Definition, LogIndex, Object, Property, Step};
 use futures::StreamExt as _;
 
 use crate::error::{Error, StatementFault};
@@ -17,6 +17,11 @@ use crate::tables::write::key_list::{KeyList, key_hashes};
 use crate::tables::write::spilling::sized;
 
 impl Target {
+    /// Returns what identifies its schema, if that is committed.
+    pub(crate) fn version(&self) -> (DatasetKey, u32) {
+        (self.record.dataset, self.record.schema_version.0)
+    }
+
     pub(crate) fn is_key_enforced(&self, view: &dyn View) -> Result<bool, Error> {
         Ok(!self.schema.key_columns.is_empty()
             && catalog::properties(view, &Object::Dataset(self.record.dataset))?.is_key_enforced)

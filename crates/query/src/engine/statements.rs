@@ -1,16 +1,19 @@
 //! Analyzes statements against the catalog, without running them.
 
 use std::collections::BTreeMap;
+use std::hash::Hash;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
 
+use alluvium_scan::cache::statements::Key;
 use alluvium_scan::scope::QueryScope;
 use alluvium_scan::snapshot::uncommitted::Pending;
 use alluvium_scan::sql::Statement;
 use alluvium_scan::table::local_files;
 use alluvium_semantics::cancellation::CancelOnDrop;
 use alluvium_semantics::error::Error;
+use alluvium_state_machine::Preview;
 use alluvium_types::{Constraint, LogIndex, Rights, Role, Schema};
 
 use super::QueryEngine;
@@ -20,7 +23,35 @@ use crate::plan::formula::Formula;
 use crate::statement::Change;
 use crate::statement::describe::Described;
 
+/// What a value of [`QueryEngine::derived`] is taken to need.
+const DERIVED_BYTES: usize = 32 * 1024;
+
 impl QueryEngine {
+    /// Returns something small that depends only on `key` and on definitions. It is cached until one
+    /// of those changes, unless the transaction has changed one in `catalog`.
+    ///
+    /// # Errors
+    /// Those of `derive`.
+    pub fn derived<T: Send + Sync + 'static, E>(
+        &self,
+        catalog: &Preview,
+        key: &impl Hash,
+        derive: impl FnOnce() -> Result<T, E>,
+    ) -> Result<Arc<T>, E> {
+        let Some(defined_at) = self.view.defined_at().filter(|_| catalog.is_empty()) else {
+            return derive().map(Arc::new);
+        };
+        let key = Key::<Arc<T>>::default().and(&defined_at).and(key);
+        if let Some(cached) = self.planner.statements.get(&key) {
+            return Ok(Arc::clone(&cached));
+        }
+        let value = Arc::new(derive()?);
+        if self.view.defined_at() == Some(defined_at) {
+            self.planner.statements.put(key, Arc::clone(&value), DERIVED_BYTES);
+        }
+        Ok(value)
+    }
+
     /// Returns an `INSERT` of constants. Nothing is read but the statement cache.
     #[must_use]
     pub fn literal_insert(&self, sql: &Statement) -> Option<LiteralInsert> {

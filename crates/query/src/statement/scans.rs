@@ -94,6 +94,11 @@ impl Scan {
         self
     }
 
+    /// Takes the values of its conditions, and leaves their parameters open.
+    pub fn take_values(&mut self) -> Vec<Option<Literal>> {
+        std::mem::take(&mut self.values)
+    }
+
     /// Returns the query for all columns.
     #[must_use]
     pub fn all(self) -> Statement {

@@ -117,7 +117,10 @@ impl Transaction {
     ) -> Result<Batches, Error> {
         // With one partition, the rows of a file always have the same order.
         let memory_bytes = matches!(part, Part::File(_)).then_some(ONE_PART_BYTES);
-        let query = Scan::of_table(target.record.name.as_str()).all();
+        let name = target.record.name.as_str();
+        let query = || Ok::<_, Error>(Scan::of_table(name).all());
+        let query =
+            self.executor.tables.query.derived(&seen.catalog, &("all rows", name), query)?;
         let seen = Arc::new(seen.restricted(target.record.dataset, part));
         let options = SqlOptions { local: true, memory_bytes, ..SqlOptions::default() };
         self.as_rows(self.executor.sql_at(&query, self.at, options, &seen).await?, target)

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alluvium_query::{
-    BoundColumns, CHECKED_TABLE, HashJoin, Pending, QueryRequest, Scan, violations, violations_with,
+    BoundColumns, CHECKED_TABLE, HashJoin, Pending, QueryRequest, Scan, Statement, violations,
+    violations_with,
 };
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{Preview, Previewed, View, catalog};
@@ -226,13 +227,20 @@ impl Tables {
         Arc::make_mut(&mut pending).zone = None;
         Arc::make_mut(&mut Arc::make_mut(&mut pending).names).settings = None;
         Arc::make_mut(&mut pending).style = alluvium_query::TextStyle::default();
-        let query = violations(name, checks, pending.mode(self.cx.view())?.dialect)?;
+        let dialect = pending.mode(self.cx.view())?.dialect;
+        let conditions = Vec::from_iter(checks.iter().filter_map(|it| {
+            let ConstraintKind::Check(condition) = &it.kind else { return None };
+            Some((condition, &it.columns))
+        }));
+        let key = ("violations", name, conditions, dialect);
+        let query =
+            self.query.derived(&pending.catalog, &key, || violations(name, checks, dialect))?;
         let request = QueryRequest {
             pending,
             rights: self.proposer.who.rights.clone(),
             ..QueryRequest::at(at)
         };
-        let found: Vec<RecordBatch> = self.query.run(query, request).await?.try_collect().await?;
+        let found: Vec<RecordBatch> = self.query.run(&*query, request).await?.try_collect().await?;
         let Some(rows) = found.iter().find(|it| 0 < it.num_rows()) else { return Ok(()) };
         Err(violation(table, checks, rows, 0))
     }
@@ -287,10 +295,11 @@ impl Tables {
             let mut all =
                 if lookup == Lookup::Others { values.clone() } else { KeyList::default() };
             if let Some((at, pending)) = seen {
-                let (scan, wanted) = (
-                    scan_of(table).among(&encoding.columns[0], few),
-                    HashJoin::new(values.hashes.clone()),
-                );
+                let mut scan = scan_of(table).among(&encoding.columns[0], few);
+                let (given, wanted) = (scan.take_values(), HashJoin::new(values.hashes.clone()));
+                let key = ("unique values", table.record.dataset, &encoding.columns, given.len());
+                let query = || Ok::<_, Error>(scan.columns(&encoding.columns));
+                let scan = self.query.derived(&pending.catalog, &key, query)?.with_values(given);
                 self.add_values(&mut all, encoding, scan, request_at(at, pending), |value| {
                     wanted.may_want(xxh3_128(value))
                 })
@@ -305,15 +314,13 @@ impl Tables {
         &self,
         all: &mut KeyList,
         encoding: &UniqueValues,
-        scan: Scan,
+        scan: Statement,
         request: QueryRequest,
         is_wanted: impl Fn(&Vec<u8>) -> bool,
     ) -> Result<(), Error> {
         let at = request.at;
         let failed = |error| Error::from(error).overtaken_at(at);
-        let mut rows = Box::pin(self.query.run(scan.columns(&encoding.columns), request))
-            .await
-            .map_err(failed)?;
+        let mut rows = Box::pin(self.query.run(scan, request)).await.map_err(failed)?;
         while let Some(batch) = rows.next().await {
             let mut values = encoding.present(&batch.map_err(failed)?)?;
             values.retain(&is_wanted);
@@ -345,7 +352,7 @@ impl Tables {
             self.add_values(
                 &mut values,
                 &encoding,
-                scan_of(table),
+                scan_of(table).columns(&encoding.columns),
                 request_at(at, pending),
                 |_| true,
             )
