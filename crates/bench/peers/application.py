@@ -5,6 +5,7 @@ import signal
 import statistics
 import sys
 import time
+from pathlib import Path
 
 from exchange import answer, peak_bytes
 from servers import GIVEN, SCRATCH, Servers, postgres_programs, sql
@@ -39,11 +40,25 @@ def runs() -> set[str]:
     return {path.name for path in SCRATCH.glob("node-1/index-runs/*")}
 
 
-def warm_up(url: str, length: tuple[str, str]) -> None:
+def await_idle(pid: int) -> None:
+    def ticks() -> int:
+        return sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15]))
+
+    while True:
+        before = ticks()
+        time.sleep(0.2)
+        if ticks() < before + 5:
+            return
+
+
+def warm_up(url: str, length: tuple[str, str], pid: int) -> None:
+    """Ends with a round that has started no build of a run."""
     while True:
         before = runs()
         pgbench(url, *length)
-        if runs() == before and not any(name.endswith(".tmp") for name in before):
+        if "writes" not in GIVEN:
+            await_idle(pid)
+        if runs() == before or "writes" in GIVEN:
             return
 
 
@@ -68,7 +83,7 @@ def main() -> None:
             begun = time.monotonic()
             connecting = pgbench(url, "-t", "1")[3]
             length = "-T", str(int(GIVEN["seconds"]) + round(connecting))
-            warm_up(url, length)
+            warm_up(url, length, servers.pids[0])
             warming += time.monotonic() - begun
             _, failed, rates[name], _ = pgbench(url, *length)
             failures += failed

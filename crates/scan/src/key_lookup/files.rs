@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arrow::array::{ArrayRef, AsArray as _, RecordBatch, UInt32Array};
 use arrow::compute::{concat, take};
@@ -38,6 +39,8 @@ pub(super) struct OpenFile<'a> {
     pub(super) file: Arc<LiveFile>,
     pub(super) key: FileKey,
     pub(super) layout: Arc<Layout>,
+    /// Set once it [is due](Layout::note_decoded) for a run.
+    pub(super) wants_run: AtomicBool,
 }
 
 /// A row of a data file.
@@ -55,19 +58,16 @@ impl Lookup<'_> {
     ) -> Result<OpenFile<'_>, Miss> {
         let key = (self.dataset.key(), file.record.file, file.record.generation);
         let cached = lock(&self.caches.layouts).get(&(key, index.id));
-        let layout = match cached {
-            Some(layout) => layout,
-            None => {
-                let layout = Arc::new(self.load_layout(file, index).boxed().await?);
-                lock(&self.caches.layouts).put(
-                    (key, index.id),
-                    Arc::clone(&layout),
-                    layout.bytes(),
-                );
-                layout
-            }
-        };
-        Ok(OpenFile { lookup: self, file: Arc::clone(file), key, layout })
+        if let Some(layout) = cached {
+            return Ok(OpenFile::new(self, file, layout));
+        }
+        let file = self.open_uncached(file, index).await?;
+        let layout = Arc::clone(&file.layout);
+        layout
+            .has_run
+            .store(layout.pages.is_some() && file.is_run_stored(index), Ordering::Relaxed);
+        lock(&self.caches.layouts).put((key, index.id), layout, file.layout.bytes());
+        Ok(file)
     }
 
     /// For a task without a read lease, which may fill no cache.
@@ -76,9 +76,7 @@ impl Lookup<'_> {
         file: &Arc<LiveFile>,
         index: &Index,
     ) -> Result<OpenFile<'_>, Miss> {
-        let key = (self.dataset.key(), file.record.file, file.record.generation);
-        let layout = Arc::new(self.load_layout(file, index).boxed().await?);
-        Ok(OpenFile { lookup: self, file: Arc::clone(file), key, layout })
+        Ok(OpenFile::new(self, file, Arc::new(self.load_layout(file, index).boxed().await?)))
     }
 
     fn reader(&self, file: &LiveFile) -> Result<ParquetObjectReader, Miss> {
@@ -104,7 +102,12 @@ impl Lookup<'_> {
     }
 }
 
-impl OpenFile<'_> {
+impl<'a> OpenFile<'a> {
+    pub(super) fn new(lookup: &'a Lookup<'a>, file: &Arc<LiveFile>, layout: Arc<Layout>) -> Self {
+        let key = (lookup.dataset.key(), file.record.file, file.record.generation);
+        Self { lookup, file: Arc::clone(file), key, layout, wants_run: false.into() }
+    }
+
     pub(super) async fn key_index(
         &self,
         page: &Page,
@@ -250,6 +253,8 @@ impl OpenFile<'_> {
             let start = row - row % count;
             let rows = start..layout.rows.min(start + count);
             let chunks = self.decode(group, &columns, rows).boxed().await?;
+            let is_due = self.layout.note_decoded(&columns, chunks.num_rows());
+            self.wants_run.fetch_or(is_due, Ordering::Relaxed);
             for (column, chunk) in columns.into_iter().zip(chunks.columns()) {
                 values.push((column, chunk.slice(row - start, chunk.len() - (row - start))));
                 let bytes = ENTRY_BYTES + chunk.get_array_memory_size();

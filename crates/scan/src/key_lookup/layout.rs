@@ -1,6 +1,7 @@
 //! From a file's footer: which of its pages may have a range of keys, and how many rows to decode at a time.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use arrow::array::Array as _;
 use datafusion::parquet::arrow::arrow_reader::ArrowReaderMetadata;
@@ -22,6 +23,9 @@ const CHUNK_ROWS_MAX: usize = 4_096;
 pub const OVERLAP_MAX: usize = 8;
 /// A run has the values of the columns that take at most this much for a row.
 const NARROW_BYTES_MAX: usize = 512;
+/// A file with usable pages gets a run too, once lookups have decoded it so many times over. The
+/// cache is then too small for it, and they have cost about as much as a run.
+const DECODINGS_MAX: usize = 3;
 
 /// A data file, as one index reads it.
 pub(super) struct Layout {
@@ -33,6 +37,10 @@ pub(super) struct Layout {
     pub(super) pages: Option<Pages>,
     /// The columns whose values a run has, ascending.
     pub(super) narrow: Vec<usize>,
+    /// Whether it has a run although it has `pages`.
+    pub(super) has_run: AtomicBool,
+    /// The values of narrow columns that lookups have decoded.
+    decoded: AtomicUsize,
 }
 
 /// A row group.
@@ -127,7 +135,18 @@ impl Layout {
         };
         let narrow = (0..schema.fields.len()).filter(is_narrow).collect();
         let pages = Pages::new(pages).filter(|_| !crate::spill::is_forced());
-        Ok(Self { footer, schema, groups, pages, narrow })
+        Ok(Self { footer, schema, groups, pages, narrow, has_run: false.into(), decoded: 0.into() })
+    }
+
+    /// Counts decoded rows of some columns. Returns whether a run is due, and then starts over.
+    pub(super) fn note_decoded(&self, columns: &[usize], rows: usize) -> bool {
+        let values = rows * columns.iter().filter(|it| self.narrow.contains(it)).count();
+        let all = self.groups.iter().map(|it| it.rows).sum::<usize>() * self.narrow.len();
+        let is_due = DECODINGS_MAX * all < self.decoded.fetch_add(values, Ordering::Relaxed);
+        if is_due {
+            self.decoded.store(0, Ordering::Relaxed);
+        }
+        is_due
     }
 
     /// Returns the number of the row group that has a position.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use alluvium_materialize::KeyBounds;
-use alluvium_state_machine::catalog;
+use alluvium_state_machine::catalog::{self, FileList};
 use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{FieldId, LogIndex};
 
@@ -20,6 +20,8 @@ pub(super) type LiveFiles = Arc<[Arc<LiveFile>]>;
 
 pub(super) struct Parts {
     at: LogIndex,
+    list: Arc<FileList>,
+    first_delta: LogIndex,
     first_key: Option<FieldId>,
     pub(super) files: LiveFiles,
     /// No delta is at or below this index.
@@ -62,7 +64,14 @@ impl Lookup<'_> {
         }
         let (list, first_delta) = self.dataset.guard(&self.sources.view, |view| {
             let list = catalog::file_list(view, dataset, at)?;
-            let first_delta = catalog::first_delta(view, dataset, &list.planned(), at)?;
+            // Only a new file takes the place of a delta.
+            let same = cached
+                .as_ref()
+                .filter(|it| Arc::ptr_eq(&it.list, &list) && it.first_delta <= it.at);
+            let first_delta = match same {
+                Some(parts) => parts.first_delta,
+                None => catalog::first_delta(view, dataset, &list.planned(), at)?,
+            };
             Ok((list, first_delta))
         })?;
         let first_key = self.dataset.schema.key_fields().first().map(|it| it.id);
@@ -92,7 +101,15 @@ impl Lookup<'_> {
         let tombstones_after =
             files.iter().map(|file| file.visible_after).fold(first_delta.min(at), LogIndex::min);
         let bytes = ENTRY_BYTES + files.len() * (size_of::<LiveFile>() + BOUNDS_BYTES);
-        let parts = Arc::new(Parts { at, first_key, files, deltas_after, tombstones_after });
+        let parts = Arc::new(Parts {
+            at,
+            list,
+            first_delta,
+            first_key,
+            files,
+            deltas_after,
+            tombstones_after,
+        });
         if cached.is_none_or(|cached| cached.at < at) {
             lock(&self.caches.parts).put(dataset, Arc::clone(&parts), bytes);
         }

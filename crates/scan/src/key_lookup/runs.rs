@@ -175,6 +175,11 @@ impl OpenFile<'_> {
         Ok(run)
     }
 
+    pub(super) fn is_run_stored(&self, index: &Index) -> bool {
+        self.run_name(index)
+            .is_ok_and(|name| self.lookup.caches.runs.directory.open(&name).is_some())
+    }
+
     fn open_run(&self, name: &str) -> Option<Arc<Run>> {
         let directory = &self.lookup.caches.runs.directory;
         let run = Run::open(directory.open(name)?, xxh3_64(name.as_bytes()));
@@ -214,15 +219,17 @@ impl OpenFile<'_> {
         }
         runs.directory.check_space(self.run_bytes(index))?;
         let (index, epoch) = (index.clone(), runs.directory.epoch());
-        let (file, key, layout) = (Arc::clone(&self.file), self.key, Arc::clone(&self.layout));
+        let (file, layout) = (Arc::clone(&self.file), Arc::clone(&self.layout));
         Ok(lookup.start_build(name.clone(), urgency, move |lookup| {
             Box::pin(async move {
-                let file = OpenFile { lookup, file, key, layout };
-                lookup
-                    .caches
-                    .runs
-                    .directory
-                    .finish(&name, file.write_run(&index, &name, epoch).await);
+                let file = OpenFile::new(lookup, &file, layout);
+                let is_stored = file.is_run_stored(&index)
+                    || lookup
+                        .caches
+                        .runs
+                        .directory
+                        .finish(&name, file.write_run(&index, &name, epoch).await);
+                file.layout.has_run.store(is_stored, Ordering::Relaxed);
             })
         }))
     }

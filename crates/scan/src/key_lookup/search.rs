@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use arrow::array::RecordBatch;
 use futures::FutureExt as _;
@@ -155,25 +156,19 @@ impl Search<'_> {
             }
             if !self.files.contains_key(&number) {
                 let file = self.lookup.open(&parts.files[number], &probe.index).await?;
-                let run = match file.layout.pages {
-                    Some(_) => None,
-                    None if let Some(run) = file.run(&probe.index)? => Some(run),
-                    None => Some(self.built_run(&file).boxed().await?),
-                };
+                let run = self.run_of(&file).await?;
                 self.files.insert(number, (file, run));
             }
-            self.examined += match &self.files[&number] {
-                (file, Some(run)) => {
-                    reached.push(Part::File(number));
-                    self.add_run(run, &[Some(number)], hits, || {
-                        file.discard_run(&probe.index, run)
-                    })?
-                }
-                (file, None) => {
-                    let examined = self.add_pages(number, file, hits).await?;
-                    paged.extend(examined.map(|_| Part::File(number)));
-                    examined.unwrap_or(0)
-                }
+            let (file, run) = &self.files[&number];
+            match &file.layout.pages {
+                Some(pages) if pages.within(&hits.range).next().is_none() => continue,
+                Some(_) => paged.push(Part::File(number)),
+                None => reached.push(Part::File(number)),
+            }
+            self.examined += match run {
+                Some(run) => self
+                    .add_run(run, &[Some(number)], hits, || file.discard_run(&probe.index, run))?,
+                None => self.add_pages(number, file, hits).await?,
             };
         }
         if PAGED_FILES_MAX < paged.len() {
@@ -197,6 +192,22 @@ impl Search<'_> {
             ((self.parts.files[number].record.schema_version.0, narrow), part)
         };
         self.lookup.merge(&self.cover, &self.probe.index, reached.iter().map(with_kind).collect());
+    }
+
+    /// Returns `None` if the pages of a file serve it.
+    async fn run_of(&mut self, file: &OpenFile<'_>) -> Result<Option<Arc<Run>>, Miss> {
+        let (layout, index) = (&file.layout, &self.probe.index);
+        if layout.pages.is_some() && !layout.has_run.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        match file.run(index)? {
+            None if layout.pages.is_none() => self.built_run(file).boxed().await.map(Some),
+            None => {
+                layout.has_run.store(false, Ordering::Relaxed);
+                Ok(None)
+            }
+            run => Ok(run),
+        }
     }
 
     async fn built_run(&mut self, file: &OpenFile<'_>) -> Result<Arc<Run>, Miss> {
@@ -255,22 +266,20 @@ impl Search<'_> {
         outcome.map(|_| examined)
     }
 
-    /// Returns the number of rows that it has examined, unless it has read no page.
+    /// Returns the number of rows that it has examined.
     async fn add_pages(
         &self,
         number: usize,
         file: &OpenFile<'_>,
         hits: &mut Hits<'_>,
-    ) -> Result<Option<usize>, Miss> {
+    ) -> Result<usize, Miss> {
         let pages = file.layout.pages.as_ref().ok_or(Miss::NeedsScan)?;
         let (mut pages, mut examined) = (Vec::from_iter(pages.within(&hits.range)), 0);
-        let mut has_read = false;
         self.probe.sort(&mut pages, |page| &page.keys);
         for page in pages {
             if hits.range.is_empty() || !page.keys.overlaps(&hits.range) {
                 continue;
             }
-            has_read = true;
             let keys = file.key_index(page, &self.probe.index).await?;
             let (mut ranks, mut found) = (keys.within(&hits.range), 0);
             let is_descending = self.probe.is_descending();
@@ -290,7 +299,7 @@ impl Search<'_> {
             }
             hits.narrow();
         }
-        Ok(has_read.then_some(examined))
+        Ok(examined)
     }
 
     fn deleted_at(&self, key: &[u8], examined: usize) -> Result<LogIndex, Miss> {
@@ -334,6 +343,10 @@ impl Search<'_> {
             let Some(place) = cover.places[number] else {
                 let (file, run) = &self.files[&number];
                 batches.push(file.rows(&rows, run.as_deref(), &mut bytes_left).await?);
+                if file.wants_run.load(Ordering::Relaxed) && run.is_none() {
+                    // Without space for it, the pages still serve.
+                    drop(file.build_run(&self.probe.index, Urgency::Background));
+                }
                 continue;
             };
             let file = self.lookup.open(&self.parts.files[number], &self.probe.index).await?;

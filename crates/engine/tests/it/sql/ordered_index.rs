@@ -161,6 +161,36 @@ async fn a_run_survives_a_restart_is_rebuilt_when_corrupt_and_goes_with_an_erasu
     node.shutdown().await.expect("stops");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sorted_file_gets_a_run_when_its_lookups_keep_missing_the_cache() {
+    alluvium_stdx::memory::set_budget(128 << 20);
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = open(&root).await;
+    run(&node, "CREATE TABLE t (k bigint PRIMARY KEY, v text)").await;
+    run(&node, "INSERT INTO t SELECT i, md5(i::text) FROM generate_series(0, 59999) s(i)").await;
+    node.seal(&Caller::named("test"), "t").await.expect("seals");
+    let (mut prng, mut lookups) = (Prng::from_seed(87), 0);
+    let mut look_up = async || {
+        let key = prng.below(60_000);
+        let sql = format!("SELECT count(*) FROM t WHERE k = {key} AND v = md5('{key}')");
+        assert_eq!(numbers(&node, &sql).await, [[1]]);
+    };
+    let has_run = || {
+        root.path().join("node/index-runs").exists()
+            && runs(&root).iter().any(|it| it.extension().is_none())
+    };
+    while !has_run() {
+        look_up().await;
+        lookups += 1;
+        assert!(lookups < 10_000, "no run was built");
+    }
+    assert!(30 < lookups, "a few lookups pay for no run");
+    for _ in 0..20 {
+        look_up().await;
+    }
+    node.shutdown().await.expect("stops");
+}
+
 /// Runs a query until one merged run has replaced all others, and returns that.
 async fn merged_run(node: &Node, root: &tempfile::TempDir, query: &str) -> PathBuf {
     let merged = async {
