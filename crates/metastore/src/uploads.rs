@@ -63,3 +63,25 @@ impl Uploads {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_follows_each_batch_and_is_read_again_after_one_has_failed() {
+        let (uploads, prefix) = (Uploads::default(), &Key::empty());
+        let range = ScanRange { table: Table::Upload, prefix, from: None, limit: usize::MAX };
+        let record = |number: u8| (Key(vec![number]), vec![number]);
+        let scan = |stored: u8| uploads.scan(&range, |_| Ok(vec![record(stored)])).expect("reads");
+        assert_eq!(scan(1), [record(1)]);
+        let changes = vec![
+            (Key(vec![1]), VersionWrite::Remove),
+            (Key(vec![2]), VersionWrite::Store(Some(vec![2]))),
+        ];
+        assert_eq!(uploads.change(changes.clone(), || Ok::<_, ()>(())), Ok(()));
+        assert_eq!(scan(9), [record(2)]);
+        assert_eq!(uploads.change(changes, || Err(())), Err(()));
+        assert_eq!(scan(3), [record(3)]);
+    }
+}
