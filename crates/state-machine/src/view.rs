@@ -133,7 +133,8 @@ pub trait View {
     }
 
     /// Returns an index since which no table that [has definitions](Table::has_definitions) has
-    /// changed. It rises before such a change can be read. A view may always return `None`.
+    /// changed, or `None` while such a change is being written. So reads between two calls with the
+    /// same result have seen the definitions of that index. A view may always return `None`.
     fn defined_at(&self) -> Option<LogIndex> {
         None
     }

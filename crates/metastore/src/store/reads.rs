@@ -45,7 +45,10 @@ impl View for RocksStore {
     }
 
     fn defined_at(&self) -> Option<LogIndex> {
-        Some(LogIndex(index_of(self.generation().ok()?.state().defined_at)))
+        let generation = self.generation().ok()?;
+        let state = generation.state();
+        let defined_at = index_of(state.defined_at);
+        (defined_at <= index_of(state.raft.applied)).then_some(LogIndex(defined_at))
     }
 
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {

@@ -582,3 +582,23 @@ fn readers_beside_commits_never_see_an_older_record_after_a_newer_one() {
         false => reader(),
     });
 }
+
+#[test]
+fn definitions_have_no_index_while_a_change_of_them_is_being_written() {
+    let root = TempDir::new().expect("a directory");
+    let store = open(root.path());
+    let generation = store.generation().expect("a generation");
+    let mut midway = Vec::new();
+    for (index, table) in [(1, Table::Dataset), (2, Table::Delta), (3, Table::Dataset)] {
+        let key = VersionKey { table, key: Key(vec![1]), version: LogIndex(index) };
+        let observed = std::iter::from_fn(|| {
+            midway.push(store.defined_at());
+            None
+        });
+        let writes = [(key, VersionWrite::Store(Some(vec![2])))].into_iter().chain(observed);
+        let raft = RaftRecord { applied: Some(entry_id(index)), membership: Vec::new() };
+        generation.commit(writes, raft, StateDigest::default()).expect("commits");
+    }
+    assert_eq!(midway, [None, Some(LogIndex(1)), None]);
+    assert_eq!(store.defined_at(), Some(LogIndex(3)));
+}
