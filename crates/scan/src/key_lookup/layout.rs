@@ -23,9 +23,6 @@ const CHUNK_ROWS_MAX: usize = 4_096;
 pub const OVERLAP_MAX: usize = 8;
 /// A run has the values of the columns that take at most this much for a row.
 const NARROW_BYTES_MAX: usize = 512;
-/// A file with usable pages gets a run too, once lookups have decoded it so many times over. The
-/// cache is then too small for it, and they have cost about as much as a run.
-const DECODINGS_MAX: usize = 3;
 
 /// A data file, as one index reads it.
 pub(super) struct Layout {
@@ -139,10 +136,11 @@ impl Layout {
     }
 
     /// Counts decoded rows of some columns. Returns whether a run is due, and then starts over.
+    /// It is due once lookups have decoded more values than the file has: the cache is too small.
     pub(super) fn note_decoded(&self, columns: &[usize], rows: usize) -> bool {
         let values = rows * columns.iter().filter(|it| self.narrow.contains(it)).count();
         let all = self.groups.iter().map(|it| it.rows).sum::<usize>() * self.narrow.len();
-        let is_due = DECODINGS_MAX * all < self.decoded.fetch_add(values, Ordering::Relaxed);
+        let is_due = all < self.decoded.fetch_add(values, Ordering::Relaxed);
         if is_due {
             self.decoded.store(0, Ordering::Relaxed);
         }

@@ -184,7 +184,7 @@ async fn a_sorted_file_gets_a_run_when_its_lookups_keep_missing_the_cache() {
         lookups += 1;
         assert!(lookups < 10_000, "no run was built");
     }
-    assert!(30 < lookups, "a few lookups pay for no run");
+    assert!(15 < lookups, "a few lookups pay for no run");
     for _ in 0..20 {
         look_up().await;
     }
