@@ -5,13 +5,15 @@ import signal
 import statistics
 import sys
 import time
-from pathlib import Path
+from functools import partial
 
 from exchange import answer, peak_bytes
 from servers import GIVEN, SCRATCH, Servers, postgres_programs, sql
-from workloads import SCRIPT, pgbench, read_workload, statements
+from workloads import SCRIPT, await_index, pgbench, read_workload, statements
 
 ROWS = int(GIVEN["rows"])
+# A warm-up is one second longer for each so many rows.
+WARM_UP_ROWS = 5_000_000
 VARIABLES = f"""\\set k random(1, {ROWS})
 \\set s random(0, {ROWS // 20 - 1})
 \\set new random({ROWS + 1}, {2**62})
@@ -35,31 +37,12 @@ def start_postgres(servers: Servers, setup: list[str]) -> str:
     return url
 
 
-def runs() -> set[str]:
-    """Returns the names of Alluvium's index runs, also of those that are being written."""
-    return {path.name for path in SCRATCH.glob("node-1/index-runs/*")}
-
-
-def await_idle(pid: int) -> None:
-    def ticks() -> int:
-        return sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15]))
-
-    while True:
-        before = ticks()
-        time.sleep(0.2)
-        if ticks() < before + 5:
-            return
-
-
-def warm_up(url: str, length: tuple[str, str], pid: int) -> None:
-    """Ends with a round that has started no build of a run."""
-    while True:
-        before = runs()
-        pgbench(url, *length)
-        if "writes" not in GIVEN:
-            await_idle(pid)
-        if runs() == before or "writes" in GIVEN:
-            return
+def warm_up(url: str, seconds: int, pid: int) -> None:
+    send = partial(pgbench, url, "-T", str(seconds + ROWS // WARM_UP_ROWS))
+    if "writes" in GIVEN:
+        send()
+    else:
+        await_index(SCRATCH, pid, send)
 
 
 def start_writes(servers: Servers, url: str, script: str) -> None:
@@ -82,10 +65,10 @@ def main() -> None:
             SCRIPT.write_text(VARIABLES + script)
             begun = time.monotonic()
             connecting = pgbench(url, "-t", "1")[3]
-            length = "-T", str(int(GIVEN["seconds"]) + round(connecting))
-            warm_up(url, length, servers.pids[0])
+            seconds = int(GIVEN["seconds"]) + round(connecting)
+            warm_up(url, seconds, servers.pids[0])
             warming += time.monotonic() - begun
-            _, failed, rates[name], _ = pgbench(url, *length)
+            _, failed, rates[name], _ = pgbench(url, "-T", str(seconds))
             failures += failed
         if "writes" in GIVEN and os.waitpid(servers.pids[-1], os.WNOHANG)[0]:
             raise SystemExit("the writes have ended early")

@@ -1,14 +1,17 @@
 """Times statements on a few rows of a large table, or of a small one."""
 
+import json
 import sys
 import time
 from collections.abc import Callable
+from functools import partial
 from hashlib import md5
 from pathlib import Path
 from uuid import UUID, uuid4
 
 from exchange import absent, answer, median, peak_bytes
 from servers import GIVEN, SCRATCH, Servers
+from workloads import await_index
 
 try:
     import psycopg
@@ -72,26 +75,34 @@ def day(db: psycopg.Connection) -> Statement:
     return lambda _: db.execute(query).fetchall() == expected
 
 
-def load(fill: Callable[[psycopg.Connection], None]) -> tuple[Path, float]:
-    """Loads a table once for all rounds. Returns its directory and the time of its compaction."""
+def load(fill: Callable[[psycopg.Connection], None]) -> tuple[Path, dict[str, float]]:
+    """Loads a table once for all rounds. Returns its directory, and the seconds of each step."""
     directory = SCRATCH.with_name(f"{fill.__name__}-{GIVEN['table']}")
-    seconds = directory / "compaction-seconds"
+    seconds = directory / "seconds.json"
     if not seconds.exists():
         directory.mkdir()
         with Servers() as servers:
             url, command = servers.alluvium(1, directory)
             with psycopg.connect(url, autocommit=True) as db:
                 fill(db)
-            start = time.monotonic()
-            command("compact", "t")
-            seconds.write_text(str(time.monotonic() - start))
-    return directory, float(seconds.read_text())
+                steps = {"compact": timed(lambda: command("compact", "t"))}
+                if fill is fill_keys:
+                    send = partial(lookup(db), 2 * STATEMENTS)
+                    steps["index"] = timed(lambda: await_index(directory, servers.pids[0], send))
+            seconds.write_text(json.dumps(steps))
+    return directory, json.loads(seconds.read_text())
+
+
+def timed(step: Callable[[], object]) -> float:
+    start = time.monotonic()
+    step()
+    return time.monotonic() - start
 
 
 def main() -> None:
     works = {"lookup": (fill_keys, lookup), "insert": (fill_keys, insert), "day": (fill_year, day)}
     fill, prepare = works[sys.argv[1]]
-    directory, compact = load(fill)
+    directory, steps = load(fill)
     with Servers() as servers:
         url, _ = servers.alluvium(1, directory)
         with psycopg.connect(url, autocommit=True, prepare_threshold=0) as db:
@@ -104,7 +115,7 @@ def main() -> None:
             if prepare is insert:
                 check_enforcement(db)
         peak = peak_bytes(servers.pids[0])
-    answer(median(times[STATEMENTS:]), None, peak, first=times[0], compact=compact)
+    answer(median(times[STATEMENTS:]), None, peak, first=times[0], **steps)
 
 
 main()

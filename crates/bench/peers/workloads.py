@@ -1,6 +1,8 @@
-"""Files of named SQL statements, and pgbench as their client."""
+"""Files of named SQL statements, pgbench as their client, and their warm-up."""
 
 import re
+import time
+from collections.abc import Callable
 from pathlib import Path
 
 from servers import GIVEN, SCRATCH, postgres_programs, run
@@ -31,3 +33,24 @@ def pgbench(url: str, *length: str) -> tuple[int, int, float, float]:
 
     done, failed = figure("actually processed"), figure("failed transactions")
     return int(done), int(failed), float(figure("tps")), float(figure("connection time")) / 1000
+
+
+def await_idle(pid: int) -> None:
+    def ticks() -> int:
+        return sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15]))
+
+    while True:
+        before = ticks()
+        time.sleep(0.2)
+        if ticks() < before + 5:
+            return
+
+
+def await_index(parent: Path, pid: int, send: Callable[[], object]) -> None:
+    """Sends statements until they start no build of an index run, in the node below `parent`."""
+    while True:
+        before = set(parent.glob("node-1/index-runs/*"))
+        send()
+        await_idle(pid)
+        if set(parent.glob("node-1/index-runs/*")) == before:
+            return

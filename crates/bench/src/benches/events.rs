@@ -93,7 +93,8 @@ pub(super) fn stress(harness: &Harness) -> Result<Section> {
     Ok(Section {
         title: "stress: the same statements on larger tables, and beside writes",
         note: format!(
-            "As `application`. The larger node has `--memory 2GiB`, which does not limit the page \
+            "As `application`, with one more second of warm-up for each five million rows. The \
+             larger node has `--memory 2GiB`, which does not limit the page \
              cache. The writes are {rate} of the three-statement transactions a second, from two more \
              clients. The time of the warm-ups includes building the runs of the ordered index."
         ),
