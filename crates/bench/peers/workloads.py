@@ -47,8 +47,11 @@ def await_idle(pid: int) -> None:
 
 
 def await_index(parent: Path, pid: int, send: Callable[[], object]) -> None:
-    """Sends statements until they start no build of an index run, in the node below `parent`."""
-    while True:
+    """Sends statements until they start no build of an index run, in the node below `parent`.
+
+    Writes start one for each file that they add, so the number of rounds is limited.
+    """
+    for _ in range(3):
         before = set(parent.glob("node-1/index-runs/*"))
         send()
         await_idle(pid)
