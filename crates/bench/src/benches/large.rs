@@ -34,8 +34,8 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     Ok(Section {
         title: "large: a few rows of a large table",
         note: format!(
-            "A table of {rows} rows is loaded in random order and compacted, and lookups have its \
-             index built. After a restart, one psycopg client sends {} prepared statements, after \
+            "A table of {rows} rows is loaded in random order and compacted, and then lookups \
+             build its index. After a restart, one psycopg client sends {} prepared statements, after \
              as many for a warm-up, and checks each result. The figure is their median, and \
              includes the client; \"first\" is the first of the warm-up. Each names another key, or \
              aggregates the same day. The result cache is off.",
