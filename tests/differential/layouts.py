@@ -18,6 +18,10 @@ def load_steps(table: Table, layout: str) -> list[str]:
     sealed_writes = {"unsealed": 0, "restarted": len(writes) // 2}.get(layout, len(writes))
     for index, write in enumerate(writes):
         steps += [write, SEAL + table.name] if index < sealed_writes else [write]
+    if layout in ("sealed", "restarted") and len(table.rows) % 2 == (layout == "sealed"):
+        names = [it.name for it in table.columns if "[" not in it.type.name]
+        lists = (", ".join(names[first : first + 2]) for first in range(1, len(names)))
+        steps += [f"{ONLY_ALLUVIUM}CREATE INDEX ON {table.name} ({it})" for it in lists]
     if layout == "compacted" and len(table.rows) % 2:
         columns = ", ".join([it.name for it in table.columns if "[" not in it.type.name][-2:])
         steps += [f"{ONLY_ALLUVIUM}ALTER TABLE {table.name} CLUSTER BY ({columns})"] * bool(columns)

@@ -17,7 +17,7 @@ use arrow::array::{
 };
 use arrow::buffer::NullBuffer;
 use arrow::compute::{cast, filter_record_batch};
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Float64Type};
 
 use crate::Error;
 use crate::conform::conform_column;
@@ -59,7 +59,8 @@ pub fn long_keys(schema: &types::Schema, rows: &RecordBatch) -> Result<Vec<(usiz
 pub const NULL_KEY: u8 = 0xfe;
 
 /// Passes the key of each row in an index to `f`, with the offset at which column `split` begins in
-/// it. The columns must have types that a key can have, and keys sort as their values do.
+/// it. The columns must be floats or have types that a key can have. Keys sort as their values do,
+/// with one zero, and one NaN above all numbers.
 ///
 /// # Errors
 /// If Arrow fails.
@@ -264,6 +265,10 @@ impl KeyColumn {
             DataType::UInt8 | DataType::UInt16 | DataType::UInt32 | DataType::UInt64 => {
                 Self::UInt(wide(array, &DataType::UInt64)?.as_primitive().clone())
             }
+            DataType::Float32 | DataType::Float64 => {
+                let doubles = wide(array, &DataType::Float64)?;
+                Self::Int(doubles.as_primitive::<Float64Type>().unary(ordered_bits))
+            }
             DataType::Date32 => {
                 let days = wide(array, &DataType::Int32)?;
                 Self::Int(wide(&days, &DataType::Int64)?.as_primitive().clone())
@@ -283,6 +288,12 @@ impl KeyColumn {
             Self::Decimal(array) => KeyValue::Decimal(array.value(row)),
         }
     }
+}
+
+/// Returns an integer that sorts as a float does in SQL. Only an index has such keys.
+fn ordered_bits(number: f64) -> i64 {
+    let magnitude = if number.is_nan() { i64::MAX } else { number.abs().to_bits().cast_signed() };
+    if number < 0.0 { -magnitude } else { magnitude }
 }
 
 #[cfg(test)]

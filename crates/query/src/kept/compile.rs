@@ -1,6 +1,7 @@
 //! From a lowered plan to the steps of a kept one, through the ordinary optimizer.
 
 mod expressions;
+mod inner_sides;
 mod scans;
 
 use std::sync::Arc;
@@ -15,14 +16,18 @@ use datafusion::logical_expr::{self as logical, Expr, FetchType, LogicalPlan, Sk
 
 use alluvium_relations::lower::inlining::inline;
 use alluvium_relations::lower::{Lowered, result::restored_schema};
-use alluvium_relations::search::first_rows::limit_scans;
+use alluvium_relations::search::first_rows::{limit_joined_scans, limit_scans};
 use alluvium_scan::scope::QueryScope;
 use alluvium_types::LogIndex;
 
 use super::aggregate::{Aggregation, Call};
 use super::join::Join;
 use super::plan::{Computed, KeptPlan, Keys, Pipeline, Source, Step, UNIT};
+use super::unnest::Unnest;
+use super::value::Value;
 use crate::plan::session::SharedSession;
+
+pub(crate) use inner_sides::InnerSides;
 
 /// The most operators that are compiled for one plan. Each order of a join counts.
 const OPERATORS_MAX: usize = 128;
@@ -57,9 +62,14 @@ pub(super) struct Compiler<'a> {
     known: Vec<(Expr, Expr)>,
     operators: usize,
     joins: usize,
+    /// Whether the operators of an enclosing query are being compiled.
+    is_compiling: bool,
+    /// Whether a scan may rely on a probe that is likely to find too many rows.
+    may_speculate: bool,
     is_heavy: bool,
     literal_bytes: usize,
     held_bytes: usize,
+    held_bytes_max: usize,
 }
 
 impl Pipeline {
@@ -77,6 +87,17 @@ fn arrow(schema: &DFSchema) -> SchemaRef {
     Arc::clone(schema.inner())
 }
 
+/// Returns the sides of a join that can run first, and limit the other to their keys.
+fn outer_sides(join: &logical::Join) -> &'static [usize] {
+    match join.join_type {
+        _ if join.null_aware => &[],
+        JoinType::Inner | JoinType::LeftSemi | JoinType::RightSemi => &[0, 1],
+        JoinType::Left | JoinType::LeftAnti => &[0],
+        JoinType::Right | JoinType::RightAnti => &[1],
+        _ => &[],
+    }
+}
+
 impl<'a> Compiler<'a> {
     pub(super) fn new(session: &'a SharedSession, scope: &'a QueryScope, given: usize) -> Self {
         let (computed, known, operators, joins, is_heavy, literal_bytes) = Default::default();
@@ -88,9 +109,12 @@ impl<'a> Compiler<'a> {
             known,
             operators,
             joins,
+            is_compiling: false,
+            may_speculate: false,
             is_heavy,
             literal_bytes,
             held_bytes: 0,
+            held_bytes_max: expressions::HELD_BYTES_MAX,
         }
     }
 
@@ -102,9 +126,21 @@ impl<'a> Compiler<'a> {
     ) -> Compiled<KeptPlan> {
         let columns = lowered.described(lowered.plan.schema().inner(), self.scope.mode.dialect);
         let (rows, schema) = self.query(lowered.plan, Vec::new(), state)?;
+        Ok(self.finish(rows, restored_schema(&schema, &columns), defined_at))
+    }
+
+    /// Compiles a part of an optimized plan, for one run.
+    fn optimized(mut self, plan: LogicalPlan, state: &SessionState) -> Compiled<KeptPlan> {
+        self.held_bytes_max = usize::MAX;
+        let (plan, at) = (self.with_variables(plan, state)?, self.scope.at);
+        let rows = self.operator(&plan, Vec::new(), state)?;
+        Ok(self.finish(rows, arrow(plan.schema()), at))
+    }
+
+    fn finish(self, rows: Pipeline, schema: SchemaRef, defined_at: LogIndex) -> KeptPlan {
         let Self { computed, joins, is_heavy, literal_bytes, scope, .. } = self;
-        let (schema, read) = (restored_schema(&schema, &columns), scope.stats.read_names());
-        Ok(KeptPlan { defined_at, computed, rows, joins, schema, read, is_heavy, literal_bytes })
+        let read = scope.stats.read_names();
+        KeptPlan { defined_at, computed, rows, joins, schema, read, is_heavy, literal_bytes }
     }
 
     fn query(
@@ -125,8 +161,28 @@ impl<'a> Compiler<'a> {
         state: &SessionState,
     ) -> Compiled<(Pipeline, SchemaRef)> {
         let plan = self.with_variables(plan, state)?;
-        let plan = limit_scans(state.optimizer().optimize(plan, state, |_, _| {})?)?;
-        Ok((self.operator(&plan, joined, state)?, arrow(plan.schema())))
+        let plan = state.optimizer().optimize(plan, state, |_, _| {})?;
+        let (schema, operators) = (arrow(plan.schema()), self.operators);
+        // A view on the inner side of a join must not make that side look like a good outer one.
+        let is_nested = std::mem::replace(&mut self.is_compiling, true);
+        let mut rows = self.limited(plan.clone(), joined.clone(), state);
+        if matches!(rows, Err(Unkept::Never)) && !is_nested {
+            (self.may_speculate, self.operators) = (true, operators);
+            rows = self.limited(plan, joined, state);
+            self.may_speculate = false;
+        }
+        self.is_compiling = is_nested;
+        Ok((rows?, schema))
+    }
+
+    fn limited(
+        &mut self,
+        plan: LogicalPlan,
+        joined: Joined,
+        state: &SessionState,
+    ) -> Compiled<Pipeline> {
+        let plan = if self.may_speculate { limit_joined_scans(plan) } else { limit_scans(plan) };
+        self.operator(&plan?, joined, state)
     }
 
     fn operator(
@@ -140,7 +196,7 @@ impl<'a> Compiler<'a> {
             return Err(Unkept::Never);
         }
         let schema = arrow(node.schema());
-        let (input, joined) = match node {
+        let input = match node {
             LogicalPlan::TableScan(scan) => return self.scan(scan, joined, state),
             LogicalPlan::Join(join) => return self.join(join, joined, state),
             LogicalPlan::Values(values) => return self.values(values, state),
@@ -157,25 +213,16 @@ impl<'a> Compiler<'a> {
                 let inputs = union.inputs.iter().map(|it| self.operator(it, Vec::new(), state));
                 return Ok(Pipeline::of(Source::Union(inputs.collect::<Compiled<_>>()?, schema)));
             }
-            LogicalPlan::SubqueryAlias(alias) => {
-                let columns =
-                    Vec::from_iter(alias.input.schema().columns().into_iter().map(Expr::from));
-                return self.operator(
-                    &alias.input,
-                    scans::below(joined, node.schema(), &columns),
-                    state,
-                );
-            }
-            LogicalPlan::Filter(it) => (&it.input, joined),
-            LogicalPlan::Projection(it) => (&it.input, scans::below(joined, &it.schema, &it.expr)),
-            LogicalPlan::Aggregate(it) => {
-                (&it.input, scans::below(joined, &it.schema, &it.group_expr))
-            }
-            LogicalPlan::Sort(it) => (&it.input, Vec::new()),
-            LogicalPlan::Limit(it) => (&it.input, Vec::new()),
+            LogicalPlan::SubqueryAlias(it) => &it.input,
+            LogicalPlan::Filter(it) => &it.input,
+            LogicalPlan::Projection(it) => &it.input,
+            LogicalPlan::Aggregate(it) => &it.input,
+            LogicalPlan::Sort(it) => &it.input,
+            LogicalPlan::Limit(it) => &it.input,
+            LogicalPlan::Unnest(it) => &it.input,
             _ => return Err(Unkept::Never),
         };
-        let rows = self.operator(input, joined, state)?;
+        let rows = self.operator(input, scans::joined_in(node, 0, joined), state)?;
         self.step(rows, node, input.schema(), state)
     }
 
@@ -188,6 +235,10 @@ impl<'a> Compiler<'a> {
     ) -> Compiled<Pipeline> {
         let schema = arrow(node.schema());
         Ok(match node {
+            LogicalPlan::SubqueryAlias(_) => rows,
+            LogicalPlan::Unnest(it) => {
+                rows.then(Step::Unnest(Unnest::of(it).ok_or(Unkept::Never)?))
+            }
             LogicalPlan::Filter(it) => {
                 rows.then(Step::Filter(self.value(&it.predicate, input, state)?))
             }
@@ -241,24 +292,26 @@ impl<'a> Compiler<'a> {
         state: &SessionState,
     ) -> Compiled<Pipeline> {
         let (kind, inputs) = (join.join_type, [&join.left, &join.right]);
-        let outer_sides: &[usize] = match kind {
-            _ if join.null_aware => &[],
-            JoinType::Inner => &[0, 1],
-            JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti => &[0],
-            _ => &[],
-        };
+        if let JoinType::Right | JoinType::RightSemi | JoinType::RightAnti = kind {
+            let logical::Join { left, right, on, .. } = join.clone();
+            let (on, join_type) = (on.into_iter().map(|it| (it.1, it.0)).collect(), kind.swap());
+            let mirrored =
+                logical::Join { left: right, right: left, on, join_type, ..join.clone() };
+            let rows = self.join(&mirrored, joined, state)?;
+            if kind != JoinType::Right {
+                return Ok(rows);
+            }
+            let (first, all) = (join.right.schema().fields().len(), join.schema.fields().len());
+            let columns = (first..all).chain(0..first).map(Value::Column).collect();
+            return Ok(rows.then(Step::Project(columns, arrow(&join.schema))));
+        }
         let (number, matches_nulls) =
             (self.joins, join.null_equality == NullEquality::NullEqualsNull);
         self.joins += 1;
         let keys: [Vec<Expr>; 2] = <(_, _)>::into(join.on.iter().cloned().unzip());
         let mut sides = |outer: usize| {
             let side = |nth: usize| {
-                // A row of a padded side must not be left out.
-                let mut own = joined.clone();
-                own.retain(|it| {
-                    (nth == 0 || kind == JoinType::Inner)
-                        && it.0.column_refs().iter().all(|it| inputs[nth].schema().has_column(it))
-                });
+                let mut own = scans::joined_in_side(join, nth, joined.clone());
                 if nth != outer && !matches_nulls {
                     own.extend(keys[nth].iter().cloned().zip((0..).map(|key| (number, key))));
                 }
@@ -268,7 +321,8 @@ impl<'a> Compiler<'a> {
             let [left, right] = [0, 1].map(side);
             Some((outer, [left.ok()?, right.ok()?]))
         };
-        let (outer, sides) = outer_sides.iter().find_map(|it| sides(*it)).ok_or(Unkept::Never)?;
+        let (outer, sides) =
+            outer_sides(join).iter().find_map(|it| sides(*it)).ok_or(Unkept::Never)?;
         let both = join.left.schema().join(join.right.schema())?;
         let filter = join.filter.as_ref().map(|it| self.value(it, &both, state)).transpose()?;
         let fields = both.fields().iter().map(|it| Field::clone(it).with_nullable(true));

@@ -41,7 +41,7 @@ pub(super) fn encoded<const N: usize>(sides: [&[ArrayRef]; N]) -> Result<Vec<Row
 }
 
 impl Join {
-    pub(super) async fn run(&self, run: &mut Run<'_>) -> Result<RecordBatch, Miss> {
+    pub(super) async fn run<'a>(&'a self, run: &mut Run<'a>) -> Result<RecordBatch, Miss> {
         let mut sides = Vec::with_capacity(2);
         for (pipeline, keys) in [&self.sides[self.outer], &self.sides[1 - self.outer]] {
             let rows = run.rows(pipeline).await?;

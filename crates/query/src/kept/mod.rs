@@ -12,10 +12,12 @@ mod compile;
 mod join;
 mod plan;
 mod statement;
+mod unnest;
 mod value;
 mod write;
 
 pub(crate) use cache::{Found, Shape};
+pub(crate) use compile::InnerSides;
 pub(crate) use plan::{KeptPlan, Slots};
 pub(crate) use statement::Kept;
 pub(crate) use write::KeptPart;

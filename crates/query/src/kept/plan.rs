@@ -1,5 +1,6 @@
 //! The steps of a kept plan, and one run of them.
 
+use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
 
 use datafusion::arrow::array::{ArrayRef, AsArray as _, RecordBatch, RecordBatchOptions};
@@ -9,6 +10,7 @@ use datafusion::arrow::compute::{
 };
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::ScalarValue;
+use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::{ColumnarValue, Expr, lit};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -24,6 +26,7 @@ use alluvium_types::LogIndex;
 
 use super::aggregate::Aggregation;
 use super::join::Join;
+use super::unnest::Unnest;
 use super::value::{Value, filled};
 
 /// One row without columns.
@@ -90,6 +93,7 @@ pub(super) enum Step {
     Sort(Vec<(Value, SortOptions)>),
     Limit { skip: usize, fetch: Option<usize> },
     Aggregate(Aggregation),
+    Unnest(Unnest),
     Redact(Redactor),
 }
 
@@ -106,6 +110,10 @@ pub(super) struct Run<'a> {
     /// The largest value that a step can copy into each row.
     constant_bytes: usize,
     scans: Vec<ScanKeys>,
+    /// The input of the nearest operator that may need only its first rows.
+    limited: Option<(&'a Source, &'a [Step])>,
+    /// While that input is counted: the scan that it is counted for, and the rows of that.
+    given: Option<(&'a KeptScan, RecordBatch)>,
 }
 
 fn scalar(value: ColumnarValue) -> Result<ScalarValue, Miss> {
@@ -127,6 +135,19 @@ pub(super) fn batch(
 /// Fails for more than a step may hold. No memory pool accounts for that.
 pub(super) fn check_bytes(bytes: usize) -> Result<(), Miss> {
     if bytes as u64 <= BYTES_MAX { Ok(()) } else { Err(Miss::NeedsScan) }
+}
+
+/// Returns the condition that a column, given under a cast to its own type, has one of some values.
+pub(super) fn among(column: &Expr, values: &ArrayRef) -> Result<InList, Miss> {
+    let Expr::Cast(column) = column else { unreachable!("it has the type of the column") };
+    // A value that the column cannot hold becomes NULL, and matches no row.
+    let values = arrow::compute::cast(values, column.field.data_type())?;
+    let (mut list, mut seen) = (Vec::new(), HashSet::new());
+    for row in (0..values.len()).filter(|row| values.is_valid(*row)) {
+        let value = ScalarValue::try_from_array(&values, row)?;
+        list.extend(seen.insert(value.clone()).then(|| lit(value)));
+    }
+    Ok(InList::new(column.expr.clone(), list, false))
 }
 
 impl KeptPlan {
@@ -160,7 +181,9 @@ impl KeptPlan {
         let (first, outer) = (values.len() - self.computed.len(), vec![Vec::new(); self.joins]);
         let constant_bytes =
             values.iter().map(ScalarValue::size).fold(self.literal_bytes, usize::max);
-        let mut run = Run { scope, may_block, values, outer, constant_bytes, scans: Vec::new() };
+        let (scans, limited, given) = Default::default();
+        let mut run =
+            Run { scope, may_block, values, outer, constant_bytes, scans, limited, given };
         for (nth, computed) in self.computed.iter().enumerate() {
             let value = match computed {
                 Computed::Constant(_) => continue,
@@ -190,24 +213,51 @@ impl KeptPlan {
     }
 }
 
-impl Run<'_> {
-    pub(super) fn rows<'a>(
-        &'a mut self,
-        pipeline: &'a Pipeline,
-    ) -> BoxFuture<'a, Result<RecordBatch, Miss>> {
+impl<'a> Run<'a> {
+    pub(super) fn rows(&mut self, rows: &'a Pipeline) -> BoxFuture<'_, Result<RecordBatch, Miss>> {
+        self.through(&rows.source, &rows.steps)
+    }
+
+    fn through(
+        &mut self,
+        source: &'a Source,
+        steps: &'a [Step],
+    ) -> BoxFuture<'_, Result<RecordBatch, Miss>> {
         async move {
-            let rows = self.source(&pipeline.source).await?;
-            pipeline.steps.iter().try_fold(rows, |rows, step| self.step(step, rows))
+            let limits =
+                |it| matches!(it, &Step::Sort(_) | Step::Limit { .. } | Step::Aggregate(_));
+            let enclosing = self.limited;
+            self.limited =
+                steps.iter().position(limits).map(|it| (source, &steps[..it])).or(enclosing);
+            let rows = self.source(source).await?;
+            self.limited = enclosing;
+            steps.iter().try_fold(rows, |rows, step| self.step(step, rows))
         }
         .boxed()
     }
 
-    async fn source(&mut self, source: &Source) -> Result<RecordBatch, Miss> {
+    /// Returns how many rows the operator that limits a scan gets from some rows of it.
+    async fn count(&self, scan: &'a KeptScan, rows: Vec<RecordBatch>) -> Result<usize, Miss> {
+        let (source, steps) = self.limited.ok_or(Miss::NeedsScan)?;
+        let (values, outer) = (self.values.clone(), self.outer.clone());
+        let given = Some((scan, scan.concat(rows)?));
+        let mut trial = Self { values, outer, scans: Vec::new(), given, ..*self };
+        Ok(trial.through(source, steps).await?.num_rows())
+    }
+
+    async fn source(&mut self, source: &'a Source) -> Result<RecordBatch, Miss> {
         match source {
             Source::Rows(rows) => Ok(rows.clone()),
             Source::Scan { scan, filters, joined } => {
+                if let Some((_, rows)) = self.given.take_if(|it| std::ptr::eq(it.0, &**scan)) {
+                    return Ok(rows);
+                }
                 let (rows, keys) = match self.filters(filters, joined)? {
-                    Some(filters) => scan.rows(self.scope, &filters, self.may_block).await?,
+                    Some(filters) => {
+                        let run = &*self;
+                        let count = |rows| run.count(scan, rows).boxed();
+                        scan.rows(self.scope, &filters, &count, self.may_block).await?
+                    }
                     None => scan.nothing(),
                 };
                 self.scans.push(keys);
@@ -236,16 +286,11 @@ impl Run<'_> {
         let filled = filters.iter().map(|it| filled(it, |slot, _| Ok(self.values[slot].clone())));
         let mut all = filled.collect::<Result<Vec<_>, _>>()?;
         for (column, (join, key)) in joined {
-            let Expr::Cast(column) = column else { unreachable!("it has the type of the column") };
-            // A value that the column cannot hold becomes NULL, and matches no row.
-            let values = arrow::compute::cast(&self.outer[*join][*key], column.field.data_type())?;
-            let rows = (0..values.len()).filter(|row| values.is_valid(*row));
-            let list = rows.map(|row| ScalarValue::try_from_array(&values, row).map(lit));
-            let list = list.collect::<Result<Vec<_>, _>>()?;
-            if list.is_empty() {
+            let condition = among(column, &self.outer[*join][*key])?;
+            if condition.list.is_empty() {
                 return Ok(None);
             }
-            all.push(Expr::clone(&column.expr).in_list(list, false));
+            all.push(Expr::InList(condition));
         }
         Ok(Some(all))
     }
@@ -304,6 +349,7 @@ impl Run<'_> {
                 Ok(rows.slice(skip, fetch.unwrap_or(count).min(count - skip)))
             }
             Step::Aggregate(aggregation) => aggregation.run(self, &rows),
+            Step::Unnest(unnest) => unnest.run(&rows),
             Step::Redact(redactor) => Ok(redactor.show(&rows)?),
         }
     }

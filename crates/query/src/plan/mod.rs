@@ -42,6 +42,7 @@ use crate::distributed::cluster::Hub;
 use crate::distributed::coordinator::Coordinator;
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::slot::PoolCell;
+use crate::kept::InnerSides;
 
 pub(crate) mod bound;
 mod cacheability;
@@ -72,6 +73,14 @@ impl Input {
             Self::Bound(query) => query.explain.is_some(),
         }
     }
+}
+
+/// Why a node plans a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Site {
+    Requested,
+    /// It must get the plan that the coordinator has distributed.
+    Worker,
 }
 
 /// Plans the statements of an engine.
@@ -153,7 +162,7 @@ impl Planner {
             return Ok(answer);
         }
         let (execution, columns) =
-            self.optimize((sql, input), scope, memory_bytes, &mut lookup).await?;
+            self.optimize((sql, input), scope, memory_bytes, &mut lookup, Site::Requested).await?;
         let batches = Execution { pool: Arc::clone(pool), ..execution }.start().await;
         let batches =
             batches.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
@@ -174,6 +183,7 @@ impl Planner {
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
         lookup: &mut Option<ResultLookup>,
+        site: Site,
     ) -> Result<(Execution, SchemaRef), Error> {
         let (lowered, mut state) = Box::pin(self.lowered(input, scope, memory_bytes)).await?;
         let columns = lowered.described(lowered.plan.schema().inner(), scope.mode.dialect);
@@ -194,11 +204,18 @@ impl Planner {
             .optimize_once((sql, plan), scope, |it| optimized(it, scope, &state))
             .map_err(recovered)?;
         let plan = shared_filters::push_down(plan, &state).map_err(recovered)?;
-        let plan = limit_scans(plan).and_then(use_indexes).map_err(recovered)?;
+        let inner_sides = InnerSides { session: &self.session, scope, state: &state };
+        let restricted = match site {
+            Site::Requested => inner_sides.restrict(&plan).await.map_err(recovered)?,
+            Site::Worker => None,
+        };
+        let is_local = is_serial || restricted.is_some();
+        let plan =
+            limit_scans(restricted.unwrap_or(plan)).and_then(use_indexes).map_err(recovered)?;
         // An approximate result depends on the index files and on the session's settings.
         lookup.take_if(|_| plan.transformed);
         let coordinator = Coordinator::of(&self.hub, sql, scope)
-            .filter(|_| !is_serial && !plan.transformed && scope.stats.locked().is_none());
+            .filter(|_| !is_local && !plan.transformed && scope.stats.locked().is_none());
         if plan.transformed {
             // The candidates are too few to be worth a second thread.
             state.config_mut().options_mut().optimizer.enable_round_robin_repartition = false;

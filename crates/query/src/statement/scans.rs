@@ -1,8 +1,5 @@
 //! The queries by which the engine reads a table or its changes.
 
-use arrow::array::{ArrayRef, AsArray as _};
-use arrow::compute::cast;
-use arrow::datatypes::DataType;
 use datafusion::sql::sqlparser::ast::{Expr, Value};
 
 use alluvium_relations::changes::cursor::FeedCursor;
@@ -61,42 +58,13 @@ impl Scan {
     }
 
     /// Keeps the rows in which a column has one of some values.
-    pub fn having(self, column: &str, values: &[&str]) -> Self {
-        self.within(column, values.iter().map(|it| Literal::Text((*it).to_owned())).collect())
-    }
-
-    /// Keeps at least the rows in which a column has one of some values, which are not NULL.
-    pub fn among(self, column: &str, values: &[ArrayRef]) -> Self {
-        let literals = |values: &ArrayRef| {
-            let is_number = values.data_type().is_integer();
-            let texts = cast(values, &DataType::Utf8)
-                .ok()
-                .filter(|_| is_number || values.data_type().is_string())?;
-            let literal = |value: &str| match is_number {
-                true => value.parse().ok().map(Literal::Integer),
-                false => Some(Literal::Text(value.to_owned())),
-            };
-            texts.as_string::<i32>().iter().flatten().map(literal).collect::<Option<Vec<_>>>()
-        };
-        let list = values.iter().map(literals).collect::<Option<Vec<_>>>().map(|it| it.concat());
-        match list.filter(|it| !it.is_empty()) {
-            Some(list) => self.within(column, list),
-            None => self,
-        }
-    }
-
-    fn within(mut self, column: &str, values: Vec<Literal>) -> Self {
+    pub fn having(mut self, column: &str, values: &[&str]) -> Self {
         let numbers = (1 + self.values.len()..).take(values.len());
         let list = numbers.map(|it| Expr::value(Value::Placeholder(format!("${it}")))).collect();
-        self.values.extend(values.into_iter().map(Some));
+        self.values.extend(values.iter().map(|it| Some(Literal::Text((*it).to_owned()))));
         let expr = Expr::Identifier(exact(column)).into();
         self.conditions.push(Fragment::expr(Expr::InList { expr, list, negated: false }));
         self
-    }
-
-    /// Takes the values of its conditions, and leaves their parameters open.
-    pub fn take_values(&mut self) -> Vec<Option<Literal>> {
-        std::mem::take(&mut self.values)
     }
 
     /// Returns the query for all columns.

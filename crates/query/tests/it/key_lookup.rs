@@ -120,10 +120,11 @@ async fn a_kept_plan_gives_what_a_scan_gives() {
         "SELECT n FROM t WHERE id = $1 OFFSET 1",
         "SELECT count(*) FROM t WHERE id = $1",
         "SELECT 'now'::timestamp IS NULL FROM t WHERE id = $1",
+        "SELECT n FROM t WHERE id = $1 AND n = 10 OR id = 3 ORDER BY id, n",
+        "SELECT n FROM t WHERE id = $1 AND n IS DISTINCT FROM 10 OR id = 3 ORDER BY id, n",
     ];
     let planned = [
-        "SELECT n FROM t WHERE id = $1 AND n = 10 OR id = 3",
-        "SELECT n FROM t WHERE id = $1 AND n IS DISTINCT FROM 10 OR id = 3",
+        "SELECT n FROM t WHERE id = $1 OR n = 10",
         "SELECT n FROM t WHERE NOT id = $1",
         "SELECT n FROM t x (n, id) WHERE id = $1",
         "SELECT n FROM t WHERE id = $1 LIMIT 1 FOR UPDATE",

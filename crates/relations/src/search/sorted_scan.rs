@@ -1,11 +1,9 @@
 //! Finds the scan below a sort, in an optimized plan.
-//!
-//! Between the two there may be only projections, and a filter that the scan knows in full.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few operators keep every row")]
 
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
-use datafusion::common::{Column, DFSchema};
+use datafusion::common::{Column, DFSchema, JoinType};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::expr_rewriter::unnormalize_col;
@@ -16,12 +14,27 @@ use super::Provider;
 
 type Replace<'a> = &'a dyn Fn(&Provider, &[SortExpr]) -> PlanResult<Option<Provider>>;
 
+/// What may lie between the sort and the scan, besides projections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// A filter that the scan knows in full.
+    Filters,
+    /// Any filter, and joins in which each result comes from one row of the scan.
+    Joins,
+}
+
 /// Returns the input of a sort with another table, if `replace` has one for its keys over that.
 pub(super) fn with_table(
     plan: &LogicalPlan,
     keys: Vec<SortExpr>,
+    reach: Reach,
     replace: Replace<'_>,
 ) -> PlanResult<Option<LogicalPlan>> {
+    // The results of a join are counted first, and computed again afterwards.
+    let is_volatile = |it: &LogicalPlan| Ok(it.expressions().iter().any(Expr::is_volatile));
+    if reach == Reach::Joins && plan.exists(is_volatile)? {
+        return Ok(None);
+    }
     let (input, keys) = match plan {
         LogicalPlan::TableScan(scan) => {
             let table = replace(&source_as_provider(&scan.source)?, &keys)?;
@@ -39,6 +52,29 @@ pub(super) fn with_table(
                 |column| Expr::Column(Column::from(alias.input.schema().qualified_field(column)));
             (&alias.input, substituted(keys, &alias.schema, source)?)
         }
+        LogicalPlan::Join(join) if reach == Reach::Joins => {
+            let has_keys = |side: &LogicalPlan| {
+                keys.iter()
+                    .flat_map(|it| it.expr.column_refs())
+                    .all(|it| side.schema().has_column(it))
+            };
+            let mut new = join.clone();
+            let side = match join.join_type {
+                JoinType::Inner if !has_keys(&join.left) => &mut new.right,
+                JoinType::Inner | JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti => {
+                    &mut new.left
+                }
+                JoinType::Right | JoinType::RightSemi | JoinType::RightAnti => &mut new.right,
+                _ => return Ok(None),
+            };
+            if !has_keys(side) {
+                return Ok(None);
+            }
+            let Some(input) = with_table(side, keys, reach, replace)? else { return Ok(None) };
+            *side = input.into();
+            return Ok(Some(LogicalPlan::Join(new)));
+        }
+        LogicalPlan::Filter(filter) if reach == Reach::Joins => (&filter.input, keys),
         LogicalPlan::Filter(filter) => {
             let LogicalPlan::TableScan(scan) = filter.input.as_ref() else { return Ok(None) };
             let plain = |expr: &Expr| unnormalize_col(expr.clone());
@@ -54,7 +90,7 @@ pub(super) fn with_table(
         }
         _ => return Ok(None),
     };
-    let Some(input) = with_table(input, keys, replace)? else { return Ok(None) };
+    let Some(input) = with_table(input, keys, reach, replace)? else { return Ok(None) };
     Ok(Some(plan.clone().map_children(|_| Ok(Transformed::yes(input.clone())))?.data))
 }
 

@@ -11,7 +11,7 @@ use alluvium_semantics::corrections::without_key;
 use alluvium_semantics::vector::as_distance;
 
 use super::functions::{SCORE, SearchTable};
-use super::sorted_scan::with_table;
+use super::sorted_scan::{Reach, with_table};
 use super::{Provider, RANKED_ROWS_MAX, indexes_on, searching};
 
 /// The rows that a sort keeps, and whether it has keys after the first.
@@ -24,7 +24,7 @@ pub fn use_indexes(plan: LogicalPlan) -> PlanResult<Transformed<LogicalPlan>> {
         let count = sort.fetch.filter(|count| (1..=RANKED_ROWS_MAX).contains(count));
         let ranked = sort.expr.first().zip(count).map(|(key, count)| {
             let limit = (count, 1 < sort.expr.len());
-            with_table(&sort.input, vec![key.clone()], &|table, keys| {
+            with_table(&sort.input, vec![key.clone()], Reach::Filters, &|table, keys| {
                 ranked_table(table, &keys[0], limit)
             })
         });

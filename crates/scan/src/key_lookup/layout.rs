@@ -10,9 +10,10 @@ use datafusion::parquet::file::metadata::RowGroupMetaData;
 
 use alluvium_materialize::KeyBounds;
 use alluvium_parquet::limits::PAGE_ROWS;
+use alluvium_rows::NULL_KEY;
 use alluvium_types::{DataType, Field, Schema};
 
-use super::probe::{Index, KeyRange, encode_values};
+use super::probe::{Index, KeyRange, Probe, encode_values};
 use super::{ENTRY_BYTES, Miss};
 
 /// A column is decoded and cached in chunks of about this size, and of at most one page's rows.
@@ -32,6 +33,8 @@ pub(super) struct Layout {
     pub(super) groups: Vec<Group>,
     /// `None` if their bounds do not locate a key.
     pub(super) pages: Option<Pages>,
+    /// Those that may have a key that begins with NULL; `None` if they are many.
+    null_pages: Option<Pages>,
     /// The columns whose values a run has, ascending.
     pub(super) narrow: Vec<usize>,
     /// Whether it has a run although it has `pages`.
@@ -111,16 +114,24 @@ impl Layout {
         index: &Index,
     ) -> Result<Self, Miss> {
         let first = &index.fields()[0];
-        // A column that was added later has only NULLs, which no probe selects.
+        // A column that was added later has only NULLs.
         let stored = schema.fields.iter().find(|it| it.id == first.id);
-        let (mut groups, mut pages, mut start) = (Vec::new(), Vec::new(), 0);
+        let (mut groups, mut start) = (Vec::new(), 0);
+        let (mut pages, mut null_pages) = (Vec::new(), Vec::new());
         for (number, metadata) in footer.metadata().row_groups().iter().enumerate() {
             let rows = usize::try_from(metadata.num_rows())?;
             let group = Group { start, rows, row_bytes: row_bytes(metadata, &schema)? };
             if let Some(field) = stored {
                 let is_same = field.data_type == first.data_type || index.is_primary();
-                let known = is_same.then(|| pages_of(&footer, number, &group, field)).flatten();
-                pages.extend(known.unwrap_or_else(|| unbounded_pages(&group)));
+                // The bounds of floats leave out NaN.
+                let is_float = matches!(field.data_type, DataType::Float32 | DataType::Float64);
+                let known =
+                    (is_same && !is_float).then(|| pages_of(&footer, number, &group, field));
+                let (values, nulls) = known.flatten().unwrap_or_else(|| {
+                    (unbounded_pages(&group, &[]), unbounded_pages(&group, &[NULL_KEY]))
+                });
+                pages.extend(values);
+                null_pages.extend(nulls);
             }
             groups.push(group);
             start += rows;
@@ -132,7 +143,20 @@ impl Layout {
         };
         let narrow = (0..schema.fields.len()).filter(is_narrow).collect();
         let pages = Pages::new(pages).filter(|_| !crate::spill::is_forced());
-        Ok(Self { footer, schema, groups, pages, narrow, has_run: false.into(), decoded: 0.into() })
+        let null_pages = Pages::new(null_pages).filter(|_| stored.is_some() && pages.is_some());
+        let (has_run, decoded) = Default::default();
+        Ok(Self { footer, schema, groups, pages, null_pages, narrow, has_run, decoded })
+    }
+
+    /// Returns the pages among which the keys of a range are, if those locate them.
+    pub(super) fn pages_for(&self, range: &KeyRange) -> Option<&Pages> {
+        if range.is_null() { self.null_pages.as_ref() } else { self.pages.as_ref() }
+    }
+
+    /// Returns whether a probe needs no run.
+    pub(super) fn serves(&self, probe: &Probe) -> bool {
+        self.null_pages.is_some()
+            || (self.pages.is_some() && !probe.ranges.iter().any(KeyRange::is_null))
     }
 
     /// Counts decoded rows of some columns. Returns whether a run is due, and then starts over.
@@ -153,7 +177,7 @@ impl Layout {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let pages = self.pages.iter().flat_map(|it| &it.all);
+        let pages = self.pages.iter().chain(&self.null_pages).flat_map(|it| &it.all);
         let pages: usize = pages.map(|it| 96 + it.keys.start.len() + it.keys.end.len()).sum();
         ENTRY_BYTES + self.footer.metadata().memory_size() + pages
     }
@@ -180,20 +204,22 @@ fn row_bytes(group: &RowGroupMetaData, schema: &Schema) -> Result<Vec<usize>, Mi
     bytes.into_iter().enumerate().map(per_row).collect()
 }
 
-fn unbounded_pages(group: &Group) -> Vec<Page> {
+/// Returns all pages of a group, as those of the keys that begin with `prefix`.
+fn unbounded_pages(group: &Group, prefix: &[u8]) -> Vec<Page> {
     let end = group.start + group.rows;
     let page =
-        |start| Page { keys: KeyRange::of_prefix(&[]), rows: start..end.min(start + PAGE_ROWS) };
+        |start| Page { keys: KeyRange::of_prefix(prefix), rows: start..end.min(start + PAGE_ROWS) };
     (group.start..end).step_by(PAGE_ROWS).map(page).collect()
 }
 
-/// Returns the pages of a column that have a value, if the file has their bounds.
+/// Returns the pages of a column that have a value and those that have a NULL, if the file has
+/// their bounds.
 fn pages_of(
     footer: &ArrowReaderMetadata,
     number: usize,
     group: &Group,
     field: &Field,
-) -> Option<Vec<Page>> {
+) -> Option<(Vec<Page>, Vec<Page>)> {
     let (columns, offsets) = (footer.metadata().column_index()?, footer.metadata().offset_index()?);
     let pages =
         StatisticsConverter::try_new(&field.name, footer.schema(), footer.parquet_schema()).ok()?;
@@ -209,14 +235,17 @@ fn pages_of(
     let has_bounds =
         Vec::from_iter((0..mins.len()).map(|it| mins.is_valid(it) && maxes.is_valid(it)));
     let bounds = encode_values(mins).ok()?.into_iter().zip(encode_values(maxes).ok()?);
-    let mut found = Vec::new();
+    let (mut found, mut with_nulls) = (Vec::new(), Vec::new());
     for (nth, (min, max)) in bounds.enumerate() {
         let rows = group.start + starts[nth]..group.start + starts[nth + 1];
+        if nulls.is_null(nth) || 0 < nulls.value(nth) {
+            with_nulls.push(Page { keys: KeyRange::of_prefix(&[NULL_KEY]), rows: rows.clone() });
+        }
         if has_bounds[nth] {
             found.push(Page { keys: KeyRange::of_bounds(KeyBounds { min, max }), rows });
         } else if nulls.is_null(nth) || nulls.value(nth) != rows.len() as u64 {
             return None;
         }
     }
-    Some(found)
+    Some((found, with_nulls))
 }

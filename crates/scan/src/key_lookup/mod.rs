@@ -16,13 +16,13 @@ use probe::Probe;
 use runs::Runs;
 
 use alluvium_materialize::read_delta;
-use alluvium_rows::{KeyEncoder, adapt};
+use alluvium_rows::adapt;
 use alluvium_semantics::error::Error;
 use alluvium_state_machine::record::DeltaRecord;
 use alluvium_state_machine::{Key, Table, View, record_at};
 use alluvium_stdx::Spawner;
 use alluvium_stdx::memory::scaled;
-use alluvium_types::{DatasetKey, Field, FileId, LogIndex, Schema, SchemaVersion};
+use alluvium_types::{DatasetKey, FileId, LogIndex, Schema, SchemaVersion};
 
 use crate::cache::lru::{Cache, FILE_PASSES, UNSEALED_PASSES};
 use crate::snapshot::DatasetAt;
@@ -42,6 +42,9 @@ mod run;
 mod run_directory;
 mod runs;
 mod search;
+mod union;
+
+pub use union::Counter;
 
 /// The most keys of one lookup.
 pub const KEYS_MAX: usize = crate::snapshot::uncommitted::Part::KEYS_MAX;
@@ -159,7 +162,7 @@ impl Lookup<'_> {
     /// Returns the visible rows of distinct encoded keys, one in each batch.
     pub async fn rows(&self, keys: &[Vec<u8>]) -> Result<Vec<RecordBatch>, Miss> {
         let probe = Probe::of_keys(&self.dataset.schema, keys).ok_or(Miss::NeedsScan)?;
-        let batches = self.probe(&probe).await?;
+        let batches = self.search(&*self.parts()?, &probe).await?.batches;
         if batches.iter().all(|it| it.num_rows() == 1) {
             return Ok(batches);
         }
@@ -223,15 +226,4 @@ impl Lookup<'_> {
     fn result(&self, columns: Vec<ArrayRef>) -> Result<RecordBatch, Miss> {
         Ok(RecordBatch::try_new(Arc::new(self.dataset.arrow.project(self.columns)?), columns)?)
     }
-}
-
-/// Encodes values of one key column, in the form in which they would be stored. A key is the concatenation of its columns' encodings.
-pub(crate) fn encode_column(field: &Field, values: ArrayRef) -> Result<Vec<Vec<u8>>, Miss> {
-    let schema = Schema { fields: vec![field.clone()], key_columns: vec![field.name.clone()] };
-    let (batch, mut encoded) = (RecordBatch::try_from_iter([(&field.name, values)])?, Vec::new());
-    KeyEncoder::new(&schema)?.encode_rows(&batch, |_, key| {
-        encoded.push(key.to_vec());
-        Ok(())
-    })?;
-    Ok(encoded)
 }

@@ -1,5 +1,6 @@
 //! What a lookup searches for: ranges of the encoded keys of an index.
 
+use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
@@ -20,8 +21,16 @@ pub struct Index {
     /// Its own columns, and then those of the key.
     schema: Arc<Schema>,
     own: usize,
+    /// Whether `CREATE INDEX` has made it, and not a constraint.
+    pub(crate) is_explicit: bool,
     /// A hash of the columns.
     pub(super) id: u128,
+}
+
+impl PartialEq for Index {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id
+    }
 }
 
 impl Index {
@@ -31,14 +40,25 @@ impl Index {
         fields.extend(table.key_fields().into_iter().cloned());
         let id = bincode::encode_to_vec((own, &fields), bincode::config::standard()).ok()?;
         let schema = Schema { fields, key_columns: Vec::new() };
-        (!schema.fields.is_empty()).then(|| Self { schema: schema.into(), own, id: xxh3_128(&id) })
+        let index = Self { schema: schema.into(), own, is_explicit: false, id: xxh3_128(&id) };
+        (!index.fields().is_empty()).then_some(index)
+    }
+
+    /// Returns it as one that `CREATE INDEX` has made.
+    pub(crate) fn explicit(self) -> Self {
+        Self { is_explicit: !self.is_primary(), ..self }
+    }
+
+    /// Returns whether its first columns are these.
+    pub(crate) fn begins_with(&self, names: &[String]) -> bool {
+        self.fields().iter().map(|it| &it.name).take(names.len()).eq(names)
     }
 
     pub fn fields(&self) -> &[Field] {
         &self.schema.fields
     }
 
-    pub(super) fn is_primary(&self) -> bool {
+    pub(crate) fn is_primary(&self) -> bool {
         self.own == 0
     }
 
@@ -94,6 +114,34 @@ impl KeyRange {
         Self { start: min, end: max }
     }
 
+    /// Returns the range of one column as that of the keys that begin with `prefix`.
+    pub(crate) fn after(&self, prefix: &[u8]) -> Self {
+        Self { start: [prefix, &self.start].concat(), end: [prefix, &self.end].concat() }
+    }
+
+    /// Returns at how many of its ends the range of one column leaves out values.
+    pub(crate) fn bounds(&self) -> usize {
+        usize::from(!self.start.is_empty()) + usize::from(self.end != [NULL_KEY])
+    }
+
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+        (self.start.as_slice()..self.end.as_slice()).contains(&key)
+    }
+
+    pub(crate) fn intersect(&mut self, other: &Self) {
+        if self.start < other.start {
+            self.start.clone_from(&other.start);
+        }
+        if other.end < self.end {
+            self.end.clone_from(&other.end);
+        }
+    }
+
+    /// Returns whether its keys begin with NULL.
+    pub(super) fn is_null(&self) -> bool {
+        self.start.first() == Some(&NULL_KEY)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.end <= self.start
     }
@@ -104,14 +152,16 @@ impl KeyRange {
 }
 
 /// The number of rows that are wanted from one end of a range.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limit {
     pub rows: usize,
     pub is_descending: bool,
+    /// Whether only some rows of a range count.
+    pub is_filtered: bool,
 }
 
-/// A search in an index. No range has the keys that begin with NULL.
-#[derive(Debug, Clone)]
+/// A search in an index. In each range, all keys begin with NULL or none does.
+#[derive(Debug, Clone, PartialEq)]
 pub struct Probe {
     pub index: Index,
     /// They are disjoint.
@@ -120,6 +170,20 @@ pub struct Probe {
     pub has_whole_keys: bool,
     /// It applies to each range.
     pub limit: Option<Limit>,
+    /// Whether it has a missing run built. Otherwise it misses then.
+    pub may_build: bool,
+}
+
+impl fmt::Display for Probe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.has_whole_keys {
+            return write!(f, "keys={}", self.ranges.len());
+        }
+        let columns = Vec::from_iter(self.index.fields().iter().map(|it| it.name.as_str()));
+        write!(f, "columns=[{}], ranges={}", columns.join(", "), self.ranges.len())?;
+        let end = if self.is_descending() { "last" } else { "first" };
+        self.limit.map_or(Ok(()), |it| write!(f, ", {end}={}", it.rows))
+    }
 }
 
 impl Probe {
@@ -132,8 +196,13 @@ impl Probe {
     #[must_use]
     pub fn of_whole_keys(index: &Index, keys: &[Vec<u8>]) -> Self {
         assert!(index.is_primary(), "only the index of the key has whole keys");
-        let ranges = keys.iter().map(|key| KeyRange::of_prefix(key)).collect();
-        Self { index: index.clone(), ranges, has_whole_keys: true, limit: None }
+        Self { has_whole_keys: true, ..Self::of_prefixes(index, keys) }
+    }
+
+    /// Returns the search for distinct values of the first columns of an index.
+    pub(crate) fn of_prefixes(index: &Index, values: &[Vec<u8>]) -> Self {
+        let ranges = values.iter().map(|it| KeyRange::of_prefix(it)).collect();
+        Self { index: index.clone(), ranges, has_whole_keys: false, limit: None, may_build: true }
     }
 
     pub(super) fn is_descending(&self) -> bool {

@@ -32,6 +32,29 @@ enum Place {
     Log((LogIndex, usize), RecordBatch),
 }
 
+/// What tells the rows of a table apart at one index. They are ordered as in a scan.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RowId {
+    File(usize, usize),
+    Log((LogIndex, usize)),
+}
+
+impl Place {
+    fn id(&self) -> RowId {
+        match self {
+            Self::File(number, row) => RowId::File(*number, row.position),
+            Self::Log(at, _) => RowId::Log(*at),
+        }
+    }
+}
+
+/// The result of a search.
+pub(super) struct Found {
+    /// One for each row of `batches`, ascending.
+    pub(super) ids: Vec<RowId>,
+    pub(super) batches: Vec<RecordBatch>,
+}
+
 /// The rows of one range.
 struct Hits<'a> {
     probe: &'a Probe,
@@ -83,26 +106,26 @@ struct Search<'a> {
 }
 
 impl Lookup<'_> {
-    /// Returns the visible rows that a probe selects, in the order of a scan.
-    pub async fn probe(&self, probe: &Probe) -> Result<Vec<RecordBatch>, Miss> {
+    /// Returns the visible rows that a probe selects, in the order of a scan. Each counts for its
+    /// limit.
+    pub(super) async fn search(&self, parts: &Parts, probe: &Probe) -> Result<Found, Miss> {
         let version = self.caches.runs.directory.version();
-        match self.search(probe).await {
+        match self.search_once(parts, probe).await {
             // A merge may have replaced a run that it was about to read.
             Err(Miss::NeedsScan) if self.caches.runs.directory.version() != version => {
-                self.search(probe).boxed().await
+                self.search_once(parts, probe).boxed().await
             }
             found => found,
         }
     }
 
-    async fn search(&self, probe: &Probe) -> Result<Vec<RecordBatch>, Miss> {
-        let parts = self.parts()?;
-        let history = self.history(&parts, &probe.index)?;
+    async fn search_once(&self, parts: &Parts, probe: &Probe) -> Result<Found, Miss> {
+        let history = self.history(parts, &probe.index)?;
         let files = BTreeMap::new();
         let mut search = Search {
             lookup: self,
             probe,
-            parts: &parts,
+            parts,
             cover: self.cover(&parts.files, &probe.index)?,
             history,
             files,
@@ -120,7 +143,9 @@ impl Lookup<'_> {
                 return Err(Miss::NeedsScan);
             }
         }
-        search.read(places).await
+        places.sort_by_key(Place::id);
+        let ids = places.iter().map(Place::id).collect();
+        Ok(Found { ids, batches: search.read(places).await? })
     }
 }
 
@@ -160,7 +185,7 @@ impl Search<'_> {
                 self.files.insert(number, (file, run));
             }
             let (file, run) = &self.files[&number];
-            match &file.layout.pages {
+            match file.layout.pages_for(&hits.range) {
                 Some(pages) if pages.within(&hits.range).next().is_none() => continue,
                 Some(_) => paged.push(Part::File(number)),
                 None => reached.push(Part::File(number)),
@@ -174,7 +199,7 @@ impl Search<'_> {
         if PAGED_FILES_MAX < paged.len() {
             reached.append(&mut paged);
         }
-        if 1 < reached.len() && cover.may_merge() {
+        if 1 < reached.len() && probe.may_build && cover.may_merge() {
             self.merge(&reached);
         }
         Ok(())
@@ -197,11 +222,12 @@ impl Search<'_> {
     /// Returns `None` if the pages of a file serve it.
     async fn run_of(&mut self, file: &OpenFile<'_>) -> Result<Option<Arc<Run>>, Miss> {
         let (layout, index) = (&file.layout, &self.probe.index);
-        if layout.pages.is_some() && !layout.has_run.load(Ordering::Relaxed) {
+        let is_paged = layout.serves(self.probe);
+        if is_paged && !layout.has_run.load(Ordering::Relaxed) {
             return Ok(None);
         }
         match file.run(index)? {
-            None if layout.pages.is_none() => self.built_run(file).boxed().await.map(Some),
+            None if !is_paged => self.built_run(file).boxed().await.map(Some),
             None => {
                 layout.has_run.store(false, Ordering::Relaxed);
                 Ok(None)
@@ -211,7 +237,8 @@ impl Search<'_> {
     }
 
     async fn built_run(&mut self, file: &OpenFile<'_>) -> Result<Arc<Run>, Miss> {
-        if self.cover.listed_at != self.lookup.caches.runs.directory.version() {
+        let is_listed = self.cover.listed_at == self.lookup.caches.runs.directory.version();
+        if !is_listed || !self.probe.may_build {
             return Err(Miss::NeedsScan);
         }
         let index = &self.probe.index;
@@ -221,7 +248,7 @@ impl Search<'_> {
                 self.parts.files.iter().zip(&self.cover.places).filter(|it| it.1.is_none())
             {
                 let file = self.lookup.open(file, index).await?;
-                if file.layout.pages.is_none() && file.run(index)?.is_none() {
+                if !file.layout.serves(self.probe) && file.run(index)?.is_none() {
                     file.build_run(index, Urgency::Background)?;
                 }
             }
@@ -273,7 +300,7 @@ impl Search<'_> {
         file: &OpenFile<'_>,
         hits: &mut Hits<'_>,
     ) -> Result<usize, Miss> {
-        let pages = file.layout.pages.as_ref().ok_or(Miss::NeedsScan)?;
+        let pages = file.layout.pages_for(&hits.range).ok_or(Miss::NeedsScan)?;
         let (mut pages, mut examined) = (Vec::from_iter(pages.within(&hits.range)), 0);
         self.probe.sort(&mut pages, |page| &page.keys);
         for page in pages {
@@ -324,20 +351,19 @@ impl Search<'_> {
         Ok(())
     }
 
+    /// `places` are in the order of a scan.
     async fn read(&self, places: Vec<Place>) -> Result<Vec<RecordBatch>, Miss> {
         let (mut sealed, mut unsealed) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
         for place in places {
             match place {
                 Place::File(number, row) => sealed.entry(number).or_default().push(row),
-                Place::Log(at, row) => unsealed.push((at, row)),
+                Place::Log(_, row) => unsealed.push(row),
             }
         }
-        let mut bytes_left =
-            BYTES_MAX.saturating_sub(unsealed.iter().map(|it| slice_bytes(&it.1)).sum());
+        let mut bytes_left = BYTES_MAX.saturating_sub(unsealed.iter().map(slice_bytes).sum());
         let (mut batches, cover) = (Vec::new(), &self.cover);
         let read =
             self.files.len() + sealed.keys().filter(|it| cover.places[**it].is_some()).count();
-        sealed.values_mut().for_each(|rows| rows.sort_by_key(|it| it.position));
         let mut sealed = sealed.into_iter().peekable();
         while let Some((number, mut rows)) = sealed.next() {
             let Some(place) = cover.places[number] else {
@@ -363,8 +389,7 @@ impl Search<'_> {
             batches.push(file.rows(&rows, Some(&merged.run), &mut bytes_left).await?);
         }
         self.lookup.stats.note_files(read, self.parts.files.len() - read);
-        unsealed.sort_by_key(|it| it.0);
-        batches.extend(unsealed.into_iter().map(|it| it.1));
+        batches.extend(unsealed);
         Ok(batches)
     }
 }

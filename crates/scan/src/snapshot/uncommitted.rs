@@ -99,6 +99,13 @@ pub enum Part {
     Uncommitted,
     /// Those of some encoded keys, or of too many to look up. A scan may return others, too.
     Keys(Option<Vec<Vec<u8>>>),
+    /// Those with some values in the columns of a constraint. A scan may return others, too.
+    Values {
+        /// The columns, in the order of the constraint.
+        columns: Vec<String>,
+        /// They are distinct, and encoded as keys are.
+        values: Vec<Vec<u8>>,
+    },
 }
 
 impl Part {
@@ -109,6 +116,11 @@ impl Part {
     #[must_use]
     pub fn keys(keys: &[Vec<u8>]) -> Self {
         Self::Keys((keys.len() <= Self::KEYS_MAX).then(|| keys.to_vec()))
+    }
+
+    /// Returns whether a scan may ignore it.
+    pub(crate) fn is_hint(&self) -> bool {
+        matches!(self, Self::Keys(_) | Self::Values { .. })
     }
 }
 
@@ -176,7 +188,7 @@ impl Pending {
     /// Returns whether a scan reads a data file.
     pub fn shows_file(&self, dataset: DatasetKey, file: FileId) -> bool {
         let is_wanted = match self.part_of(dataset) {
-            None | Some(Part::Keys(_)) => true,
+            None | Some(Part::Keys(_) | Part::Values { .. }) => true,
             Some(Part::File(only)) => *only == file,
             Some(Part::Unsealed | Part::Uncommitted) => false,
         };
@@ -315,7 +327,11 @@ impl Pending {
     pub fn hash_names(&self, state: &mut impl Hasher) {
         let SessionNames { search_path, database, settings } = self.names.as_ref();
         (search_path, database, settings.is_some(), self.is_copy).hash(state);
-        let only = self.only.as_ref().map(|it| (it.0, matches!(it.1, Part::Keys(Some(_)))));
+        let only = self.only.as_ref().map(|(table, part)| {
+            let columns =
+                if let Part::Values { columns, .. } = part { Some(columns) } else { None };
+            (table, matches!(part, Part::Keys(Some(_))), columns)
+        });
         (only, &self.dropped, &self.declared_types, self.made.len()).hash(state);
         self.made.iter().for_each(|(name, table)| (name, &table.schema).hash(state));
     }

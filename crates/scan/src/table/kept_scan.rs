@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::compute::{concat_batches, filter_record_batch};
+use datafusion::arrow::compute::concat_batches;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::Expr;
 
-use alluvium_rows::{KeyEncoder, slice_bytes};
+use alluvium_rows::slice_bytes;
 use alluvium_types::Incarnation;
 
-use super::by_key::{keys_of, with_key_columns};
+use super::by_key::Scan;
 use super::{DatasetTable, FirstRows, probes};
-use crate::key_lookup::probe::{Index, Probe};
-use crate::key_lookup::{BYTES_MAX, Lookup, Miss, ROWS_MAX};
+use crate::key_lookup::probe::Index;
+use crate::key_lookup::{BYTES_MAX, Counter, Miss, ROWS_MAX};
 use crate::scope::QueryScope;
-use crate::snapshot::uncommitted::{ChangedRows, Part, without};
+use crate::snapshot::uncommitted::{ChangedRows, Part};
 use crate::snapshot::{DatasetAt, with_schema};
 use crate::stats::ScanKeys;
 
@@ -30,13 +30,7 @@ pub struct KeptScan {
     projection: Vec<usize>,
     schema: SchemaRef,
     indexes: Vec<Index>,
-    first_rows: Option<FirstRows>,
-}
-
-/// Where the committed rows of a scan are.
-enum Committed {
-    None,
-    At(Probe),
+    first_rows: Vec<FirstRows>,
 }
 
 impl KeptScan {
@@ -56,9 +50,11 @@ impl KeptScan {
         }))
     }
 
-    /// Returns whether it needs no whole scan for filters of this form.
-    pub fn is_bounded(&self, scope: &QueryScope, filters: &[Expr]) -> bool {
-        self.committed(scope, filters).is_ok()
+    /// Returns whether it needs no whole scan for filters of this form. With `may_speculate`, a
+    /// probe counts that is likely to find too many rows.
+    pub fn is_bounded(&self, scope: &QueryScope, filters: &[Expr], may_speculate: bool) -> bool {
+        let (_, choice) = self.scan(scope, &self.table, filters).choose();
+        self.is_uncommitted(scope) || choice.is_some_and(|it| may_speculate || !it.is_speculative)
     }
 
     /// Returns the result of a scan that is known to find nothing.
@@ -67,29 +63,30 @@ impl KeptScan {
         (RecordBatch::new_empty(Arc::clone(&self.schema)), (self.reference, Some(Vec::new())))
     }
 
-    fn committed(
-        &self,
-        scope: &QueryScope,
-        filters: &[Expr],
-    ) -> Result<(Committed, ScanKeys), Miss> {
-        let (key, changes) = (self.table.key(), scope.pending.of(self.table.key()));
-        let (keys, is_restricted) = match scope.pending.part_of(key) {
-            Some(Part::Keys(Some(keys))) => (Some(keys.clone()), true),
-            Some(_) => return Err(Miss::NeedsScan),
-            None => (keys_of(&self.table, filters), false),
-        };
-        let committed = match &keys {
-            _ if key.incarnation == Incarnation::UNMADE && !is_restricted => Some(Committed::None),
-            _ if changes.is_some_and(|it| it.loses_files() || it.loses_unsealed) => None,
-            Some(keys) => Some(Committed::At(Probe::of_whole_keys(&self.indexes[0], keys))),
-            None => {
-                // A key that the transaction has deleted can have any number of rows.
-                let first = self.first_rows.as_ref();
-                let first = first.filter(|_| changes.is_none_or(|it| it.hidden.is_empty()));
-                probes::choose(&self.table, &self.indexes, filters, first).map(Committed::At)
-            }
-        };
-        Ok((committed.ok_or(Miss::NeedsScan)?, (self.reference, keys)))
+    /// Returns some of its rows as one batch.
+    pub fn concat(&self, batches: Vec<RecordBatch>) -> Result<RecordBatch, Miss> {
+        match <[_; 1]>::try_from(batches) {
+            Ok([only]) => Ok(only),
+            Err(all) => Ok(concat_batches(&self.schema, &all)?),
+        }
+    }
+
+    /// Returns whether all its rows are those that the transaction has added.
+    fn is_uncommitted(&self, scope: &QueryScope) -> bool {
+        let key = self.table.key();
+        key.incarnation == Incarnation::UNMADE
+            && scope.pending.part_of(key).is_none_or(Part::is_hint)
+    }
+
+    fn scan<'a>(
+        &'a self,
+        scope: &'a QueryScope,
+        table: &'a DatasetAt,
+        filters: &'a [Expr],
+    ) -> Scan<'a> {
+        let Self { indexes, projection, first_rows, .. } = self;
+        let changes = scope.pending.of(table.key());
+        Scan { scope, table, indexes, changes, projection, filters, first_rows }
     }
 
     /// Returns at least the rows that pass `filters`, with the changes of the transaction.
@@ -97,15 +94,17 @@ impl KeptScan {
         &self,
         scope: &QueryScope,
         filters: &[Expr],
+        count: Counter<'_>,
         may_block: bool,
     ) -> Result<(RecordBatch, ScanKeys), Miss> {
-        let (committed, keys) = self.committed(scope, filters)?;
-        let changes = scope.pending.of(self.table.key());
-        let mut batches = match committed {
-            Committed::None => Vec::new(),
-            Committed::At(probe) => self.look_up(scope, &probe, changes, may_block).await?,
+        let table = DatasetAt { at: scope.at, ..self.table.clone() };
+        let scan = self.scan(scope, &table, filters);
+        let (keys, choice) = scan.choose();
+        let mut batches = match self.is_uncommitted(scope) {
+            true => Vec::new(),
+            false => scan.look_up(&choice.ok_or(Miss::NeedsScan)?, count, may_block).await?.0,
         };
-        if let Some(ChangedRows { rows, .. }) = changes {
+        if let Some(ChangedRows { rows, .. }) = scan.changes {
             let added = rows.in_memory().filter(|it| {
                 rows.len() <= ROWS_MAX && it.iter().map(slice_bytes).sum::<u64>() <= BYTES_MAX
             });
@@ -113,41 +112,6 @@ impl KeptScan {
                 batches.push(with_schema(&self.schema, &batch.project(&self.projection)?)?);
             }
         }
-        match <[_; 1]>::try_from(batches) {
-            Ok([only]) => Ok((only, keys)),
-            Err(all) => Ok((concat_batches(&self.schema, &all)?, keys)),
-        }
-    }
-
-    async fn look_up(
-        &self,
-        scope: &QueryScope,
-        probe: &Probe,
-        changes: Option<&ChangedRows>,
-        may_block: bool,
-    ) -> Result<Vec<RecordBatch>, Miss> {
-        let table = DatasetAt { at: scope.at, ..self.table.clone() };
-        let hidden = changes.map(|it| &it.hidden).filter(|it| !it.is_empty());
-        let is_plain = hidden.is_none() && !self.projection.is_empty();
-        let columns = match is_plain {
-            true => &self.projection,
-            false => &with_key_columns(&table, &self.projection, probe).ok_or(Miss::NeedsScan)?,
-        };
-        let lookup = scope.key_lookup(&table, columns).ok_or(Miss::NeedsScan)?;
-        let batches = Lookup { may_block, ..lookup }.probe(probe).await?;
-        if is_plain {
-            return Ok(batches);
-        }
-        let place = |column| columns.binary_search(column).expect("it was looked up");
-        let places = Vec::from_iter(self.projection.iter().map(place));
-        let left = |mut batch: RecordBatch| {
-            if let Some(hidden) = hidden {
-                let encoder = KeyEncoder::new(&table.schema)?;
-                let is_left = without(&encoder, &batch, |key| hidden.contains(key))?;
-                batch = filter_record_batch(&batch, &is_left)?;
-            }
-            Ok(batch.project(&places)?)
-        };
-        batches.into_iter().map(left).collect()
+        Ok((self.concat(batches)?, (self.reference, keys)))
     }
 }

@@ -85,7 +85,7 @@ fn literal(expr: &Expr, column: &Field) -> Option<ScalarValue> {
 }
 
 /// Reads a filter as `column operator literal`.
-pub(super) fn comparison(filter: &Expr, column: &Field) -> Option<(Operator, ScalarValue)> {
+fn comparison(filter: &Expr, column: &Field) -> Option<(Operator, ScalarValue)> {
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = filter else { return None };
     match (is_column(left, column), is_column(right, column)) {
         (true, false) => Some((*op, literal(right, column)?)),
@@ -95,7 +95,7 @@ pub(super) fn comparison(filter: &Expr, column: &Field) -> Option<(Operator, Sca
 }
 
 /// Returns the only values for which a filter can be true.
-pub(super) fn values_of(filter: &Expr, column: &Field) -> Option<Vec<ScalarValue>> {
+fn values_of(filter: &Expr, column: &Field) -> Option<Vec<ScalarValue>> {
     match filter {
         Expr::InList(list) if !list.negated && is_column(&list.expr, column) => {
             list.list.iter().map(|value| literal(value, column)).collect()

@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use by_key::KeyRows;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::DFSchema;
@@ -24,6 +23,7 @@ use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use index::IndexSearch;
 use log_rows::empty_scan;
+use probes::Choice;
 use views::comparing_views;
 
 use alluvium_materialize::lance::index::segment_column;
@@ -32,7 +32,6 @@ use alluvium_state_machine::catalog::{self, FileList};
 use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::Incarnation;
 
-use crate::key_lookup::probe::Probe;
 use crate::scope::QueryScope;
 use crate::snapshot::not_hidden::NotHidden;
 use crate::snapshot::uncommitted::{ChangedRows, Part};
@@ -42,6 +41,7 @@ use crate::snapshot::{Contents, DatasetAt};
 pub mod provider;
 
 mod by_key;
+mod conditions;
 pub mod index;
 mod kept_scan;
 pub mod local_files;
@@ -59,7 +59,7 @@ pub mod whole_file;
 pub use kept_scan::KeptScan;
 pub use log_rows::{LogScan, written_rows};
 pub use parquet::FileScan;
-pub use probes::FirstRows;
+pub use probes::{FirstRows, SortKey};
 
 /// A dataset at an index.
 #[derive(Debug, Clone)]
@@ -68,10 +68,8 @@ pub struct DatasetTable {
     scope: Arc<QueryScope>,
     /// With it, the scan leaves out the indexed rows that the search cannot return.
     search: Option<Arc<IndexSearch>>,
-    /// With it, the scan may leave out the later rows.
-    first_rows: Option<FirstRows>,
-    /// With them, it reads nothing else.
-    key_rows: Option<KeyRows>,
+    /// With any, the scan may leave out the later rows.
+    first_rows: Vec<FirstRows>,
     /// The table's schema, in which some text columns may be string views.
     schema: SchemaRef,
     /// Its number in the query's statistics.
@@ -96,8 +94,7 @@ impl DatasetTable {
             dataset,
             scope,
             search: None,
-            first_rows: None,
-            key_rows: None,
+            first_rows: Vec::new(),
             schema,
             reference,
             view_predicate: None,
@@ -155,10 +152,10 @@ impl DatasetTable {
         self.scope.allows_indexes().then(|| Self { search: Some(Arc::new(search)), ..self.clone() })
     }
 
-    /// Returns the table with a scan of which only the first rows are needed.
+    /// Returns the table with a scan of which only the first rows in some orders are needed.
     #[must_use]
-    pub fn with_first_rows(&self, first: FirstRows) -> Self {
-        Self { first_rows: Some(first), ..self.clone() }
+    pub fn with_first_rows(&self, first_rows: Vec<FirstRows>) -> Self {
+        Self { first_rows, ..self.clone() }
     }
 
     /// Returns the table with the text columns among `names` as string views, if there is one. The
@@ -238,9 +235,6 @@ impl DatasetTable {
         projection: Vec<usize>,
         predicate: Option<&Arc<dyn PhysicalExpr>>,
     ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
-        if let Some(rows) = &self.key_rows {
-            return Ok(vec![rows.plan(&projection)?]);
-        }
         let (dataset, scope) = (&self.dataset, &self.scope);
         let Contents { files, deltas } = self.contents()?;
         let (total, matching) =
@@ -294,45 +288,32 @@ impl DatasetTable {
         self.scope.pending.of(self.dataset.key()).filter(|_| self.dataset.at == self.scope.at)
     }
 
-    /// Returns the table with the rows that the query needs, if a lookup finds them.
-    async fn with_key_rows(
+    /// Returns a plan with the committed rows that the query needs, if a lookup finds them.
+    async fn looked_up(
         &self,
         state: &dyn Session,
         filters: &[Expr],
         projection: &[usize],
-    ) -> Option<Self> {
-        let part = self.scope.pending.part_of(self.dataset.key());
-        let keys = match part {
-            Some(Part::Keys(keys)) => keys.clone(),
-            Some(Part::File(_) | Part::Unsealed | Part::Uncommitted) => None,
-            None => by_key::keys_of(&self.dataset, filters).filter(|_| self.search.is_none()),
-        };
-        self.scope.stats.note_scan(self.reference, keys.clone());
-        // A lookup reads all files and unsealed rows of the snapshot.
-        if self.is_uncommitted()
-            || self.changes().is_some_and(|it| it.loses_files() || it.loses_unsealed)
-        {
-            return None;
+    ) -> PlanResult<Option<Arc<dyn ExecutionPlan>>> {
+        let (scope, table, first_rows) = (&*self.scope, &*self.dataset, &self.first_rows[..]);
+        let is_restricted = scope.pending.part_of(table.key()).is_some()
+            || (self.search.is_none() && !(filters.is_empty() && first_rows.is_empty()));
+        if !is_restricted {
+            scope.stats.note_scan(self.reference, None);
+            return Ok(None);
         }
+        let (indexes, changes) =
+            (&probes::indexes(table, scope.sources.view.as_ref())?, self.changes());
+        let scan = by_key::Scan { scope, table, indexes, changes, projection, filters, first_rows };
+        let (keys, choice) = scan.choose();
         // A probe can miss on one node, and all nodes must get the same plan.
         let is_divisible = state.config().get_extension::<shares::Divisible>().is_some();
-        let probe = match keys {
-            Some(keys) => Probe::of_keys(&self.dataset.schema, &keys)?,
-            None if part.is_some() || self.search.is_some() || is_divisible => return None,
-            None => self.probe(filters)?,
-        };
-        Some(Self { key_rows: Some(KeyRows::find(self, probe, projection).await?), ..self.clone() })
-    }
-
-    fn probe(&self, filters: &[Expr]) -> Option<Probe> {
-        // A key that the transaction has deleted can have any number of rows.
-        let first = self.first_rows.as_ref();
-        let first = first.filter(|_| self.changes().is_none_or(|it| it.hidden.is_empty()));
-        if filters.is_empty() && first.is_none() {
-            return None;
-        }
-        let indexes = probes::indexes(&self.dataset, self.scope.sources.view.as_ref()).ok()?;
-        probes::choose(&self.dataset, &indexes, filters, first)
+        let choice = choice.filter(|_| !self.is_uncommitted() && (keys.is_some() || !is_divisible));
+        scope.stats.note_scan(self.reference, keys);
+        Ok(match choice.filter(Choice::beats_pruning) {
+            Some(choice) => by_key::plan(&scan, &choice, state).await.ok(),
+            None => None,
+        })
     }
 
     /// Returns the rows of the log at the index, with what a transaction changed laid over them.
@@ -341,11 +322,12 @@ impl DatasetTable {
         state: &dyn Session,
         projection: &[usize],
         predicate: Option<&Arc<dyn PhysicalExpr>>,
+        looked_up: Option<Arc<dyn ExecutionPlan>>,
     ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
         let dataset = &self.dataset;
         let changed = self.changes();
         let mut parts = match changed.filter(|changed| !changed.hidden.is_empty()) {
-            _ if self.is_uncommitted() => Vec::new(),
+            _ if self.is_uncommitted() || looked_up.is_some() => Vec::from_iter(looked_up),
             None => self.plan(state, projection.to_vec(), predicate)?,
             Some(changed) => self.without(&changed.hidden, state, projection, predicate)?,
         };
@@ -423,16 +405,14 @@ impl DatasetTable {
         let predicate = conjunction(filters.iter().cloned())
             .map(|filter| state.create_physical_expr(filter, &schema))
             .transpose()?;
-        let by_lookup = match (self.with_key_rows(state, filters, &projection).await, &self.search)
-        {
-            (None, None) => {
-                lookup::choose(self, filters)?.and_then(|search| self.searching(search))
-            }
-            (by_key, _) => by_key,
+        let looked_up = self.looked_up(state, filters, &projection).await?;
+        let searching = match (&looked_up, &self.search) {
+            (None, None) => lookup::choose(self, filters)?.and_then(|it| self.searching(it)),
+            (Some(_), _) | (None, Some(_)) => None,
         };
         let view_predicate = self.view_predicate(state, filters)?;
-        let table = Self { view_predicate, ..by_lookup.unwrap_or_else(|| self.clone()) };
-        let parts = table.parts(state, &projection, predicate.as_ref())?;
+        let table = Self { view_predicate, ..searching.unwrap_or_else(|| self.clone()) };
+        let parts = table.parts(state, &projection, predicate.as_ref(), looked_up)?;
         let parts = parts.into_iter().map(|part| self.as_views(part, &projection));
         let mut parts = parts.collect::<PlanResult<Vec<_>>>()?;
         match (parts.pop(), parts.is_empty()) {

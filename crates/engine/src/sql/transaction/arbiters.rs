@@ -2,23 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_query::{Modification, Scan, Spool};
-use arrow::array::ArrayRef;
+use alluvium_query::{Modification, Spool};
 use arrow::buffer::BooleanBuffer;
-use arrow::compute::{filter, is_not_null};
 use futures::TryStreamExt as _;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::buffer::filtered;
 use super::{Transaction, check_bytes};
-use crate::api::SqlOptions;
 use crate::error::Error;
 use crate::log::targets::Target;
 use crate::tables::write::constraints::UniqueValues;
+use crate::tables::write::key_list::KeyList;
 use crate::tables::write::spilling::read_batches;
 
-/// The proposed rows up to which a scan has their values as a filter.
-const FILTERED_ROWS_MAX: usize = 256;
 /// What a value of a proposed row takes in memory.
 const VALUE_BYTES: u64 = 96;
 
@@ -46,6 +42,7 @@ impl Transaction {
             "input of ON CONFLICT on a unique constraint (in bytes)",
             (rows.len() * change.arbiters.len()) as u64 * VALUE_BYTES,
         )?;
+        self.depend_on_read(target.record.dataset, None).await?;
         let (mut existing, mut taken, mut values) = (Spool::default(), BTreeSet::new(), Vec::new());
         for columns in &change.arbiters {
             let encoding = UniqueValues::new("", columns, &target.schema)?;
@@ -54,19 +51,14 @@ impl Transaction {
                     encoding.of(rows)?.into_iter().map(|it| Some(xxh3_128(&it?))),
                 ))
             };
-            let (mut own, mut few, mut batches) =
-                (Vec::new(), Vec::<ArrayRef>::new(), read_batches(rows.clone()));
+            let (mut own, mut proposed, mut batches) =
+                (Vec::new(), KeyList::default(), read_batches(rows.clone()));
             while let Some(batch) = batches.try_next().await? {
                 own.extend(hashes(&batch)?);
-                let first =
-                    batch.column_by_name(&columns[0]).filter(|_| rows.len() <= FILTERED_ROWS_MAX);
-                let first = first.map(|it| filter(it, &is_not_null(it)?)).transpose();
-                few.extend(first.map_err(alluvium_rows::Error::from)?);
+                self.executor.tables.extend_keys(&mut proposed, &encoding.present(&batch)?).await?;
             }
             let wanted = BTreeSet::from_iter(own.iter().flatten().copied());
-            let query = Scan::of_table(target.record.name.as_str()).among(&columns[0], &few).all();
-            let output = self.subquery(&query, SqlOptions::default()).await?;
-            let mut batches = self.as_rows(output, target)?;
+            let mut batches = self.scan(target, &self.seen(), encoding.part(&proposed)).await?;
             while let Some(batch) = batches.try_next().await? {
                 let found = Vec::from_iter(
                     hashes(&batch)?.into_iter().map(|it| it.filter(|it| wanted.contains(it))),

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alluvium_query::{
-    BoundColumns, CHECKED_TABLE, HashJoin, Pending, QueryRequest, Scan, Statement, violations,
-    violations_with,
+    BoundColumns, CHECKED_TABLE, HashJoin, Part, Pending, QueryRequest, Scan, Statement,
+    violations, violations_with,
 };
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{Preview, Previewed, View, catalog};
@@ -28,8 +28,6 @@ use crate::tables::ddl::Tables;
 use crate::tables::write::is_new;
 use crate::tables::write::key_list::KeyList;
 
-/// The maximum number of values that a scan uses as a filter.
-const FILTERED_VALUES_MAX: usize = 256;
 /// The maximum number of characters of a value in an error message.
 const SHOWN_CHARS_MAX: usize = 64;
 /// The column that numbers the rows of a check. No table can have it.
@@ -96,6 +94,15 @@ impl UniqueValues {
         Ok(self.of(rows)?.into_iter().flatten().collect())
     }
 
+    /// Returns the part of a table that has the rows with some of its values.
+    pub(crate) fn part(&self, values: &KeyList) -> Part {
+        let few = values.few().filter(|it| it.len() <= Part::KEYS_MAX);
+        few.map_or(Part::Keys(None), |few| Part::Values {
+            columns: self.columns.clone(),
+            values: few.iter().map(|it| it[self.prefix.len()..].to_vec()).collect(),
+        })
+    }
+
     async fn check_distinct(&self, table: &Target, values: &KeyList) -> Result<(), Error> {
         let Some((repeat, _)) = values.distinct().await?.1 else { return Ok(()) };
         let value = self.encoder.describe(&values.get(repeat).await?[self.prefix.len()..])?;
@@ -125,8 +132,6 @@ pub(crate) struct Rules {
 struct Unique {
     encoding: UniqueValues,
     values: KeyList,
-    /// Their first column, while they are few.
-    few: Vec<ArrayRef>,
 }
 
 /// Which rows a lookup of unique values sees.
@@ -153,7 +158,7 @@ impl Rules {
     }
 
     fn new(mut all: Vec<Constraint>, schema: &Schema) -> Result<Self, Error> {
-        let unique = |encoding| Unique { encoding, values: KeyList::default(), few: Vec::new() };
+        let unique = |encoding| Unique { encoding, values: KeyList::default() };
         let uniques = UniqueValues::all(&all, schema)?.into_iter().map(unique).collect();
         all.retain(|it| {
             matches!(it.kind, ConstraintKind::Check(_))
@@ -201,15 +206,9 @@ impl Tables {
             Box::pin(self.check_rows(table, CHECKED_TABLE, &rules.checks, at, Arc::new(pending)))
                 .await?;
         }
-        for Unique { encoding, values, few } in &mut rules.uniques {
+        for Unique { encoding, values } in &mut rules.uniques {
             for batch in rows {
                 self.extend_keys(values, &encoding.present(batch)?).await?;
-                match values.len() <= FILTERED_VALUES_MAX {
-                    true => few.extend(
-                        encoding.complete(batch)?.0.column_by_name(&encoding.columns[0]).cloned(),
-                    ),
-                    false => few.clear(),
-                }
             }
         }
         Ok(())
@@ -289,18 +288,17 @@ impl Tables {
         seen: Option<(LogIndex, &Arc<Pending>)>,
         lookup: Lookup,
     ) -> Result<(), Error> {
-        for Unique { encoding, values, few } in
-            rules.uniques.iter().filter(|it| !it.values.is_empty())
-        {
+        for Unique { encoding, values } in rules.uniques.iter().filter(|it| !it.values.is_empty()) {
             let mut all =
                 if lookup == Lookup::Others { values.clone() } else { KeyList::default() };
             if let Some((at, pending)) = seen {
-                let mut scan = scan_of(table).among(&encoding.columns[0], few);
-                let (given, wanted) = (scan.take_values(), HashJoin::new(values.hashes.clone()));
-                let key = ("unique values", table.record.dataset, &encoding.columns, given.len());
-                let query = || Ok::<_, Error>(scan.columns(&encoding.columns));
-                let scan = self.query.derived(&pending.catalog, &key, query)?.with_values(given);
-                self.add_values(&mut all, encoding, scan, request_at(at, pending), |value| {
+                let (dataset, wanted) =
+                    (table.record.dataset, HashJoin::new(values.hashes.clone()));
+                let key = ("unique values", dataset, &encoding.columns);
+                let query = || Ok::<_, Error>(scan_of(table).columns(&encoding.columns));
+                let scan = Statement::clone(&*self.query.derived(&pending.catalog, &key, query)?);
+                let pending = Arc::new(pending.restricted(dataset, encoding.part(values)));
+                self.add_values(&mut all, encoding, scan, request_at(at, &pending), |value| {
                     wanted.may_want(xxh3_128(value))
                 })
                 .await?;
@@ -348,7 +346,7 @@ impl Tables {
             );
             checked.await.map_err(|error| error.overtaken_at(at))?;
         }
-        for Unique { encoding, mut values, .. } in uniques {
+        for Unique { encoding, mut values } in uniques {
             self.add_values(
                 &mut values,
                 &encoding,

@@ -25,7 +25,7 @@ const SCHEMA: [&str; 8] = [
 ];
 
 /// `$s` is a stream, `$t` a time, `$u` a UUID, and each `$n` a number.
-const QUERIES: [&str; 17] = [
+const QUERIES: [&str; 28] = [
     "SELECT * FROM accounts WHERE id = $n",
     "SELECT id, n * $n - -3 AS m FROM accounts WHERE team = $n ORDER BY m DESC, id",
     "SELECT id FROM accounts WHERE id > $n ORDER BY id LIMIT 3 OFFSET 1",
@@ -43,6 +43,17 @@ const QUERIES: [&str; 17] = [
     "SELECT * FROM masked WHERE team = $n ORDER BY id",
     "SELECT id FROM accounts WHERE mail = lower('M$n')",
     "SELECT total FROM totals WHERE s = $s",
+    "SELECT s, v FROM events WHERE (s, v) > ($s, $n) ORDER BY s, v LIMIT 4",
+    "SELECT id FROM accounts WHERE id = $n OR team = $n OR mail = 'm$n' ORDER BY id",
+    "SELECT team, id FROM accounts ORDER BY team DESC, id DESC LIMIT 5",
+    "SELECT s, v FROM events WHERE v % 8 = $n ORDER BY s, v LIMIT 4",
+    "SELECT min(id) AS low, max(team) AS high FROM accounts",
+    "SELECT id FROM accounts WHERE id > $n ORDER BY id",
+    "SELECT mail, v FROM accounts RIGHT JOIN events ON id = v + $n WHERE s = $s ORDER BY v",
+    "SELECT id FROM accounts WHERE team IN (SELECT v FROM events WHERE s = $s) ORDER BY id",
+    "SELECT mail, x FROM accounts JOIN unnest(ARRAY[2, 7, 2], ARRAY[1, 3]) u(k, x) ON id = k ORDER BY 1, 2",
+    "SELECT s, v, mail FROM events JOIN accounts ON id = v AND n = $n ORDER BY s, v LIMIT 4",
+    "SELECT s, v, mail FROM events LEFT JOIN accounts ON id = v + $n ORDER BY s DESC, v DESC LIMIT 3",
 ];
 
 const WRITES: [&str; 7] = [
@@ -95,6 +106,41 @@ fn planned(node: &Node) -> u64 {
     prometheus_client::encoding::text::encode(&mut text, &registry).expect("a string takes it");
     let counter = "cache_reads_total{cache=\"plans\",outcome=\"miss\"} ";
     text.lines().find_map(|line| line.strip_prefix(counter)).map_or(0, |it| it.parse().expect(it))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_unique_check_looks_up_whole_values_of_any_type() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = open(&root).await;
+    run(&node, "ALTER SYSTEM SET dialect = 'postgresql'").await;
+    for (data_type, value) in [
+        ("text", "'m' || $n"),
+        ("bytea", "sha256(($n)::text::bytea)"),
+        ("numeric(9, 2)", "$n / 4::numeric(9, 2)"),
+        ("date", "date '2020-01-01' + $n"),
+        ("timestamptz", "to_timestamp($n)"),
+    ] {
+        let columns = format!("id int PRIMARY KEY, tenant int, v {data_type}, UNIQUE (tenant, v)");
+        run(&node, &format!("CREATE TABLE t ({columns})")).await;
+        let all = format!("i, 1, {} FROM generate_series(0, 1999) g(i)", value.replace("$n", "i"));
+        run(&node, &format!("INSERT INTO t SELECT {all}")).await;
+        node.seal(&Caller::named("test"), "t").await.expect("seals");
+        // The value comes from a row, so that the statement itself has a kept plan.
+        let copy = |id: i32, tenant: &str, clause: &str| {
+            format!("INSERT INTO t SELECT -id, {tenant}, v FROM t WHERE id = {id} {clause}")
+        };
+        for round in 1..8 {
+            let before = planned(&node);
+            let refusal = written(&node, &copy(round, "tenant", "")).await;
+            assert!(refusal.contains("violates unique constraint"), "{data_type}: {refusal}");
+            let ignoring = "ON CONFLICT (v, tenant) DO NOTHING";
+            assert_eq!(run(&node, &copy(round, "tenant", ignoring)).await.count, 0);
+            assert_eq!(run(&node, &copy(round, "-tenant", ignoring)).await.count, 1);
+            assert!(round < 6 || planned(&node) == before, "{data_type}: a check has scanned");
+        }
+        run(&node, "DROP TABLE t").await;
+    }
+    node.shutdown().await.expect("stops");
 }
 
 async fn create(root: &tempfile::TempDir, dialect: &str) -> Node {

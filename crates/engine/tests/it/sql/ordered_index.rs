@@ -13,7 +13,7 @@ use arrow::util::pretty::pretty_format_batches;
 use super::{numbers, open, run};
 
 /// `$s` is a stream, `$v` a version, `$n` a value of `n`, and `$m` one of `mail`.
-const QUERIES: [&str; 16] = [
+const QUERIES: [&str; 40] = [
     "SELECT * FROM t WHERE s = $s ORDER BY v, n, mail",
     "SELECT count(*) FROM t WHERE s = $s AND v > $v",
     "SELECT max(v) FROM t WHERE s = $s",
@@ -30,6 +30,31 @@ const QUERIES: [&str; 16] = [
     "SELECT max(n) FROM t",
     "SELECT s, v, list FROM t WHERE mail = $m",
     "SELECT mail FROM t WHERE n = $n AND mail > '5' ORDER BY mail LIMIT 2",
+    "SELECT * FROM t WHERE (s, v) IN (($s, $v), ('z', 3), ('a', 1)) ORDER BY s, v, n, mail",
+    "SELECT s, v FROM t WHERE (s, v) > ($s, $v) ORDER BY s, v LIMIT 6",
+    "SELECT n FROM t WHERE (n, mail) <= ($n, $m) ORDER BY n DESC, mail DESC LIMIT 6",
+    "SELECT s, v FROM t WHERE s = $s OR n = $n OR mail = $m ORDER BY s, v",
+    "SELECT count(*) FROM t WHERE n BETWEEN $n AND $n + 1 OR n BETWEEN $n + 1 AND $n + 2",
+    "SELECT s, v FROM t WHERE n IS NULL ORDER BY s, v",
+    "SELECT s, v FROM t WHERE mail IS NOT DISTINCT FROM nullif($m, md5('1')) ORDER BY s, v",
+    "SELECT mail FROM t WHERE mail LIKE substr($m, 1, 2) || '%' ORDER BY mail LIMIT 3",
+    "SELECT mail FROM t WHERE mail LIKE substr($m, 1, 2) || '_%a%' ORDER BY mail LIMIT 3",
+    "SELECT n FROM t ORDER BY n DESC LIMIT 9",
+    "SELECT n FROM t ORDER BY n DESC NULLS LAST LIMIT 9",
+    "SELECT n, mail FROM t ORDER BY n NULLS FIRST, mail LIMIT 9",
+    "SELECT mail FROM t WHERE n = $n ORDER BY mail DESC LIMIT 2",
+    "SELECT s, v FROM t WHERE s > $s AND length(mail) + n % 5 = 33 ORDER BY s, v LIMIT 4",
+    "SELECT min(n), max(n), max(s), min(mail) FROM t",
+    "SELECT max(n) FROM t WHERE v % 3 = 2",
+    "SELECT count(*) FROM (SELECT 1 FROM t WHERE n > $n AND v > 1 LIMIT 3) x",
+    "SELECT abs(f) FROM t ORDER BY f DESC NULLS LAST LIMIT 9",
+    "SELECT s, v FROM t WHERE f = 0 OR f BETWEEN -2.5 AND -1 OR f = 'NaN' ORDER BY s, v",
+    "SELECT s, v FROM t WHERE s IN (SELECT unnest(ARRAY[$s, 'z', NULL])) ORDER BY s, v",
+    "SELECT b.s, rank() OVER (ORDER BY b.s) FROM t a JOIN t b ON a.n = b.n WHERE a.s = $s ORDER BY 1",
+    "SELECT a.v, b.mail FROM t a LEFT JOIN t b ON b.n = a.v WHERE a.mail = $m ORDER BY 1, 2",
+    "SELECT x.v FROM t a, LATERAL (SELECT v FROM t WHERE s = a.s ORDER BY v DESC LIMIT 2) x \
+     WHERE a.n = $n ORDER BY 1",
+    "SELECT count(*) FROM t a JOIN t b ON b.s = a.s JOIN t c ON c.n = b.v WHERE c.mail = $m AND a.s = $s",
 ];
 
 async fn text(node: &Node, sql: &str, options: SqlOptions) -> String {
@@ -47,7 +72,7 @@ async fn check_like_a_scan(node: &Node, sql: &str, as_of: Option<LogIndex>) {
 
 async fn check_looked_up(node: &Node, sql: &str) {
     let plan = text(node, &format!("EXPLAIN {sql}"), SqlOptions::default()).await;
-    assert!(plan.contains("KeyLookupExec"), "{sql}: {plan}");
+    assert!(plan.contains("KeyLookupExec") && !plan.contains("DataSourceExec"), "{sql}: {plan}");
 }
 
 fn filled(sql: &str, streams: u64, prng: &mut Prng) -> String {
@@ -59,11 +84,13 @@ fn filled(sql: &str, streams: u64, prng: &mut Prng) -> String {
 
 /// Creates `t` with a data file in which no index has its order.
 async fn create(node: &Node, streams: u64) {
-    let columns = "s text, v int, n int, mail text UNIQUE, list int[], PRIMARY KEY (s, v)";
+    let columns =
+        "s text, v int, n int, mail text UNIQUE, list int[], f float8, PRIMARY KEY (s, v)";
     run(node, &format!("CREATE TABLE t ({columns})")).await;
     let values = format!(
         "md5((i % {streams})::text), i / {streams}, nullif(i * 7919 % {streams}, 1), md5(i::text), \
-         ARRAY[i] FROM generate_series(0, 4 * {streams} - 1) s(i)"
+         ARRAY[i], CASE i WHEN 1 THEN 'NaN' WHEN 2 THEN -('NaN'::float8) WHEN 3 THEN '-0' WHEN 4 THEN NULL \
+         ELSE (i * 7919 % (4 * {streams}) - 9) / 2.0::float8 END FROM generate_series(0, 4 * {streams} - 1) s(i)"
     );
     run(node, &format!("INSERT INTO t SELECT {values}")).await;
     node.seal(&Caller::named("test"), "t").await.expect("seals");
@@ -75,6 +102,7 @@ async fn compare_through_changes(streams: u64, steps: usize) {
     let (node, caller, mut prng) = (open(&root).await, Caller::named("test"), Prng::from_seed(87));
     create(&node, streams).await;
     run(&node, "CREATE INDEX ON t (n)").await;
+    run(&node, "CREATE INDEX ON t (f)").await;
     let mut indexes = vec![run(&node, "CREATE INDEX ON t (n, mail)").await.index];
     for sql in QUERIES {
         check_looked_up(&node, &filled(sql, 8, &mut prng)).await;
@@ -107,6 +135,47 @@ async fn compare_through_changes(streams: u64, steps: usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn ranges_and_limits_equal_a_scan_through_writes_seals_and_compactions() {
     compare_through_changes(8, 60).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nulls_are_found_in_sorted_files_and_in_those_without_the_column() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let (node, caller) = (open(&root).await, Caller::named("test"));
+    run(&node, "CREATE TABLE t (k int PRIMARY KEY, few int, many int)").await;
+    let values = "i, nullif(i, 20000), CASE WHEN i % 900 > 0 THEN i END";
+    run(&node, &format!("INSERT INTO t SELECT {values} FROM generate_series(0, 99999) s(i)")).await;
+    node.seal(&caller, "t").await.expect("seals");
+    run(&node, "ALTER TABLE t ADD COLUMN later int").await;
+    run(&node, "INSERT INTO t VALUES (-1, NULL, NULL, 1)").await;
+    for column in ["few", "many", "later"] {
+        run(&node, &format!("CREATE INDEX ON t ({column})")).await;
+        for order in ["DESC, k DESC", "NULLS FIRST, k", "ASC, k"] {
+            let sql = format!("SELECT k FROM t ORDER BY {column} {order} LIMIT 4");
+            check_looked_up(&node, &sql).await;
+            check_like_a_scan(&node, &sql, None).await;
+        }
+    }
+    assert_eq!(
+        numbers(&node, "SELECT k FROM t WHERE few IS NULL ORDER BY k").await,
+        [[-1], [20_000]]
+    );
+    assert_eq!(numbers(&node, "SELECT count(*) FROM t WHERE many IS NULL").await, [[113]]);
+    node.shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_next_index_is_tried_when_the_first_has_too_many_rows() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = open(&root).await;
+    run(&node, "CREATE TABLE t (state int, owner int)").await;
+    run(&node, "CREATE INDEX ON t (state)").await;
+    run(&node, "CREATE INDEX ON t (owner)").await;
+    run(&node, "INSERT INTO t SELECT i % 2, i / 4 FROM generate_series(0, 4999) s(i)").await;
+    node.seal(&Caller::named("test"), "t").await.expect("seals");
+    let sql = "SELECT count(*) FROM t WHERE state = 1 AND owner = 7";
+    check_looked_up(&node, sql).await;
+    assert_eq!(numbers(&node, sql).await, [[2]]);
+    node.shutdown().await.expect("stops");
 }
 
 fn runs(root: &tempfile::TempDir) -> Vec<PathBuf> {

@@ -22,7 +22,7 @@ const LIGHT: [&str; 3] = ["concat", "gen_random_uuid", "md5"];
 /// An expression is evaluated and dropped on an ordinary stack.
 const DEPTH_MAX: usize = 40;
 /// The strings and arrays of a plan, also computed ones. The cache takes all plans to be small.
-const HELD_BYTES_MAX: usize = 16 * 1024;
+pub(super) const HELD_BYTES_MAX: usize = 16 * 1024;
 
 fn plain_name(call: &ScalarFunction) -> &str {
     call.name().strip_prefix(QUALIFIER).unwrap_or(call.name())
@@ -108,7 +108,7 @@ impl Compiler<'_> {
             self.held_bytes += bytes.saturating_sub(size_of::<ScalarValue>());
             Ok(TreeNodeRecursion::Continue)
         })?;
-        if HELD_BYTES_MAX < self.held_bytes {
+        if self.held_bytes_max < self.held_bytes {
             return Err(Unkept::Never);
         }
         let hoisted = expr.clone().transform_down(|part| {

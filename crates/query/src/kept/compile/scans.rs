@@ -5,12 +5,12 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, Schema};
 use datafusion::catalog::TableProvider;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
-use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::common::{DFSchema, JoinType, ScalarValue};
 use datafusion::datasource::source_as_provider;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::expr_rewriter::unnormalize_col;
-use datafusion::logical_expr::{Expr, TableScan, cast, lit};
+use datafusion::logical_expr::{Expr, Join, LogicalPlan, TableScan, cast, lit};
 
 use alluvium_relations::view::ViewTable;
 use alluvium_relations::view::query::QueryViewTable;
@@ -23,8 +23,67 @@ use super::{Compiled, Compiler, Joined, Unkept};
 use crate::kept::plan::{Pipeline, Source, Step};
 use crate::kept::value::filled;
 
-/// Rewrites the joined expressions over an operator for its input. `sources` has the first columns.
-pub(super) fn below(joined: Joined, schema: &DFSchema, sources: &[Expr]) -> Joined {
+/// Rewrites the joined expressions over an operator for one of its inputs. It leaves out those
+/// without whose other values the input would give the operator wrong rows.
+pub(super) fn joined_in(node: &LogicalPlan, nth: usize, mut joined: Joined) -> Joined {
+    match node {
+        LogicalPlan::Filter(_) => joined,
+        LogicalPlan::Projection(it) => below(joined, &it.schema, &it.expr),
+        LogicalPlan::Aggregate(it) if !matches!(it.group_expr[..], [Expr::GroupingSet(_)]) => {
+            below(joined, &it.schema, &it.group_expr)
+        }
+        LogicalPlan::SubqueryAlias(it) => {
+            let columns = Vec::from_iter(it.input.schema().columns().into_iter().map(Expr::from));
+            below(joined, &it.schema, &columns)
+        }
+        LogicalPlan::Window(window) => {
+            let partitions_by = |call: &Expr, key: &Expr| match call.clone().unalias() {
+                Expr::WindowFunction(call) => call.params.partition_by.contains(key),
+                _ => false,
+            };
+            joined.retain(|(expr, _)| {
+                let mut keys = expr.column_refs().into_iter().cloned().map(Expr::from);
+                keys.all(|key| window.window_expr.iter().all(|it| partitions_by(it, &key)))
+            });
+            joined
+        }
+        LogicalPlan::Join(join) => joined_in_side(join, nth, joined),
+        _ => Vec::new(),
+    }
+}
+
+pub(super) fn joined_in_side(join: &Join, nth: usize, mut joined: Joined) -> Joined {
+    // A row of a padded side must not be left out.
+    let is_allowed = match join.join_type {
+        JoinType::Inner => true,
+        JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti => nth == 0,
+        JoinType::Right | JoinType::RightSemi | JoinType::RightAnti => nth == 1,
+        _ => false,
+    };
+    let side = [&join.left, &join.right][nth].schema();
+    joined.retain(|it| is_allowed && it.0.column_refs().iter().all(|it| side.has_column(it)));
+    joined
+}
+
+/// Returns those that are columns of a table, each under a cast to its own type.
+pub(super) fn in_table(joined: Joined, table: &Schema) -> Joined {
+    let columns = joined.into_iter().filter_map(|(expr, keys)| {
+        let (column, own) = column_in(&expr, table)?;
+        Some((cast(unnormalize_col(column.clone()), own), keys))
+    });
+    columns.collect()
+}
+
+/// Returns whether a scan reads one table, and has no plan of its own.
+pub(super) fn is_stored(table: &Arc<dyn TableProvider>) -> bool {
+    match table.downcast_ref::<ViewTable>() {
+        Some(view) => is_stored(view.base()),
+        None => table.is::<DatasetTable>(),
+    }
+}
+
+/// `sources` has the first columns of `schema`.
+fn below(joined: Joined, schema: &DFSchema, sources: &[Expr]) -> Joined {
     let rewritten = |expr: Expr| {
         let mut is_known = true;
         let rewritten = expr.transform_up(|part| {
@@ -98,16 +157,8 @@ impl Compiler<'_> {
             self.hoisted(&in_column_types(unnormalize_col(filter.clone()), &schema)?, state)
         });
         let filters = filters.collect::<Compiled<Vec<_>>>()?;
-        let joined = joined.into_iter().filter_map(|(expr, keys)| {
-            let (column, own) = column_in(&expr, &schema)?;
-            Some((cast(unnormalize_col(column.clone()), own), keys))
-        });
-        self.table(
-            &table,
-            scan.projection.clone().unwrap_or_else(all),
-            (filters, joined.collect()),
-            state,
-        )
+        let projection = scan.projection.clone().unwrap_or_else(all);
+        self.table(&table, projection, (filters, in_table(joined, &schema)), state)
     }
 
     /// Each joined expression is a column, under a cast to its own type.
@@ -152,7 +203,7 @@ impl Compiler<'_> {
                 Expr::clone(&it.expr).eq(lit(ScalarValue::new_default(it.field.data_type())?)),
             );
         }
-        match scan.is_bounded(self.scope, &samples) {
+        match scan.is_bounded(self.scope, &samples, self.may_speculate) {
             true => Ok(Pipeline::of(Source::Scan { scan, filters, joined })),
             false => Err(Unkept::Never),
         }
