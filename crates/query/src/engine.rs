@@ -48,7 +48,7 @@ use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::runner;
 use crate::exec::slot::{PoolCell, Slot};
 use crate::exec::stream::{Limits, QueryStream, Running};
-use crate::kept::KeptPart;
+use crate::kept::{KeptPart, restrict_inner_sides};
 use crate::plan::Planner;
 use crate::plan::session::SharedSession;
 
@@ -426,7 +426,8 @@ impl QueryEngine {
                 let pool = PoolCell::default();
                 let write = Box::pin(planner.explained_write(&sql, &scope, memory_bytes)).await?;
                 let sql = write.unwrap_or(sql);
-                let batches = planner.start(&sql, &scope, memory_bytes, &pool).await?;
+                let batches =
+                    planner.start(&sql, &scope, memory_bytes, &pool, restrict_inner_sides).await?;
                 // An error means that the reader has gone, which the task hears, too.
                 drop(planned.send(batches.schema()));
                 Ok((

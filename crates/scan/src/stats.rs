@@ -228,6 +228,12 @@ impl QueryStats {
         self.names.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&read.names);
     }
 
+    /// Notes the scans of a part of the query that has run apart.
+    pub fn add_scans(&self, part: &Self) {
+        let scans = part.scans.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        self.scans.lock().unwrap_or_else(PoisonError::into_inner).extend(scans);
+    }
+
     pub fn read_names(&self) -> ReadNames {
         let datasets = self.datasets.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let names = self.names();

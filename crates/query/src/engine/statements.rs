@@ -101,7 +101,9 @@ impl QueryEngine {
             move || async move { Box::pin(planner.describe(&sql, &scope, memory_bytes)).await };
         let described = self.plan(pool, work).boxed().await?;
         // Some definitions have no versions, so it may have read a later one.
-        if let Some(key) = key.filter(|_| self.view.defined_at() == defined_at) {
+        if let Some(key) =
+            key.filter(|_| defined_at.is_some() && self.view.defined_at() == defined_at)
+        {
             let columns = described.columns.as_ref().map_or(0, |it| it.fields().size());
             let bytes = columns + size_of_val(&*described.parameters);
             self.planner.statements.put(key, described.clone(), bytes);

@@ -30,7 +30,6 @@ use crate::distributed::protocol::{
 use crate::distributed::run::Run;
 use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::runner;
-use crate::plan::Site;
 
 /// How long a query waits for the slot of one that is ending. It never queues: two coordinators
 /// could wait for each other.
@@ -171,9 +170,8 @@ impl QueryEngine {
         let plan = move || async move {
             let sql = Box::pin(planner.distributed_part(sql, &scope, memory_bytes)).await?;
             let input = planner.input(&sql, &scope)?;
-            let (mut execution, _) = planner
-                .optimize((&sql, input), &scope, memory_bytes, &mut None, Site::Worker)
-                .await?;
+            let (mut execution, _) =
+                planner.optimize((&sql, input), &scope, memory_bytes, &mut None, None).await?;
             let attempt = execution.attempt(terms.batch_rows);
             let planned = Planned::new(&execution.plan, &execution.state, &scope, terms)
                 .await

@@ -27,7 +27,7 @@ use super::unnest::Unnest;
 use super::value::Value;
 use crate::plan::session::SharedSession;
 
-pub(crate) use inner_sides::InnerSides;
+pub(crate) use inner_sides::restrict_inner_sides;
 
 /// The most operators that are compiled for one plan. Each order of a join counts.
 const OPERATORS_MAX: usize = 128;
@@ -133,8 +133,9 @@ impl<'a> Compiler<'a> {
     fn optimized(mut self, plan: LogicalPlan, state: &SessionState) -> Compiled<KeptPlan> {
         self.held_bytes_max = usize::MAX;
         let (plan, at) = (self.with_variables(plan, state)?, self.scope.at);
-        let rows = self.operator(&plan, Vec::new(), state)?;
-        Ok(self.finish(rows, arrow(plan.schema()), at))
+        let schema = arrow(plan.schema());
+        let rows = self.limited(plan, Vec::new(), state)?;
+        Ok(self.finish(rows, schema, at))
     }
 
     fn finish(self, rows: Pipeline, schema: SchemaRef, defined_at: LogIndex) -> KeptPlan {

@@ -17,7 +17,7 @@ mod value;
 mod write;
 
 pub(crate) use cache::{Found, Shape};
-pub(crate) use compile::InnerSides;
+pub(crate) use compile::restrict_inner_sides;
 pub(crate) use plan::{KeptPlan, Slots};
 pub(crate) use statement::Kept;
 pub(crate) use write::KeptPart;

@@ -1,6 +1,6 @@
 //! The steps of a kept plan, and one run of them.
 
-use std::collections::HashSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use datafusion::arrow::array::{ArrayRef, AsArray as _, RecordBatch, RecordBatchOptions};
@@ -22,12 +22,16 @@ use alluvium_scan::snapshot::with_schema;
 use alluvium_scan::stats::{ReadNames, ScanKeys};
 use alluvium_scan::table::KeptScan;
 use alluvium_sql::parser::SlotValue;
+use alluvium_stdx::HashSet;
 use alluvium_types::LogIndex;
 
 use super::aggregate::Aggregation;
 use super::join::Join;
 use super::unnest::Unnest;
 use super::value::{Value, filled};
+
+/// How often one run may count the input of a limit. Each time it runs the joins below that.
+const COUNTS_MAX: usize = 32;
 
 /// One row without columns.
 pub(super) static UNIT: LazyLock<RecordBatch> = LazyLock::new(|| {
@@ -114,6 +118,8 @@ pub(super) struct Run<'a> {
     limited: Option<(&'a Source, &'a [Step])>,
     /// While that input is counted: the scan that it is counted for, and the rows of that.
     given: Option<(&'a KeptScan, RecordBatch)>,
+    /// Shared with the runs that count.
+    counts: &'a AtomicUsize,
 }
 
 fn scalar(value: ColumnarValue) -> Result<ScalarValue, Miss> {
@@ -142,7 +148,7 @@ pub(super) fn among(column: &Expr, values: &ArrayRef) -> Result<InList, Miss> {
     let Expr::Cast(column) = column else { unreachable!("it has the type of the column") };
     // A value that the column cannot hold becomes NULL, and matches no row.
     let values = arrow::compute::cast(values, column.field.data_type())?;
-    let (mut list, mut seen) = (Vec::new(), HashSet::new());
+    let (mut list, mut seen) = (Vec::new(), HashSet::default());
     for row in (0..values.len()).filter(|row| values.is_valid(*row)) {
         let value = ScalarValue::try_from_array(&values, row)?;
         list.extend(seen.insert(value.clone()).then(|| lit(value)));
@@ -181,9 +187,9 @@ impl KeptPlan {
         let (first, outer) = (values.len() - self.computed.len(), vec![Vec::new(); self.joins]);
         let constant_bytes =
             values.iter().map(ScalarValue::size).fold(self.literal_bytes, usize::max);
-        let (scans, limited, given) = Default::default();
+        let ((scans, limited, given), counts) = (Default::default(), &AtomicUsize::new(0));
         let mut run =
-            Run { scope, may_block, values, outer, constant_bytes, scans, limited, given };
+            Run { scope, may_block, values, outer, constant_bytes, scans, limited, given, counts };
         for (nth, computed) in self.computed.iter().enumerate() {
             let value = match computed {
                 Computed::Constant(_) => continue,
@@ -238,7 +244,8 @@ impl<'a> Run<'a> {
 
     /// Returns how many rows the operator that limits a scan gets from some rows of it.
     async fn count(&self, scan: &'a KeptScan, rows: Vec<RecordBatch>) -> Result<usize, Miss> {
-        let (source, steps) = self.limited.ok_or(Miss::NeedsScan)?;
+        let may_count = self.counts.fetch_add(1, Ordering::Relaxed) < COUNTS_MAX;
+        let (source, steps) = self.limited.filter(|_| may_count).ok_or(Miss::NeedsScan)?;
         let (values, outer) = (self.values.clone(), self.outer.clone());
         let given = Some((scan, scan.concat(rows)?));
         let mut trial = Self { values, outer, scans: Vec::new(), given, ..*self };

@@ -1,5 +1,7 @@
 //! `unnest` in a kept plan: a row for each element of the longest of some lists.
 
+use std::sync::Arc;
+
 use datafusion::arrow::array::{Array as _, AsArray as _, ListArray, RecordBatch, UInt32Array};
 use datafusion::arrow::compute::take;
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
@@ -27,7 +29,7 @@ impl Unnest {
             && !node.options.preserve_nulls
             && lists.iter().all(|(at, list)| list.depth == 1 && is_list(*at));
         let is_unnested = (0..fields.len()).map(|at| lists.iter().any(|it| it.0 == at)).collect();
-        is_plain.then(|| Self { is_unnested, schema: node.schema.inner().clone() })
+        is_plain.then(|| Self { is_unnested, schema: Arc::clone(node.schema.inner()) })
     }
 
     pub(super) fn run(&self, rows: &RecordBatch) -> Result<RecordBatch, Miss> {

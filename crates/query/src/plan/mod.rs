@@ -12,6 +12,7 @@ use datafusion::execution::context::SessionState;
 use datafusion::execution::{FunctionRegistry as _, SendableRecordBatchStream};
 use datafusion::logical_expr::LogicalPlan;
 use execution::Execution;
+use futures::future::BoxFuture;
 use point_lookup::is_point_lookup;
 use session::SharedSession;
 
@@ -42,7 +43,6 @@ use crate::distributed::cluster::Hub;
 use crate::distributed::coordinator::Coordinator;
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::slot::PoolCell;
-use crate::kept::InnerSides;
 
 pub(crate) mod bound;
 mod cacheability;
@@ -75,13 +75,13 @@ impl Input {
     }
 }
 
-/// Why a node plans a query.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Site {
-    Requested,
-    /// It must get the plan that the coordinator has distributed.
-    Worker,
-}
+/// Computes parts of an optimized plan early, and returns it with their results if that helps.
+pub(crate) type Precompute = for<'a> fn(
+    &'a LogicalPlan,
+    &'a SharedSession,
+    &'a QueryScope,
+    &'a SessionState,
+) -> BoxFuture<'a, PlanResult<Option<LogicalPlan>>>;
 
 /// Plans the statements of an engine.
 pub(crate) struct Planner {
@@ -144,6 +144,7 @@ impl Planner {
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
         pool: &PoolCell,
+        precompute: Precompute,
     ) -> Result<SendableRecordBatchStream, Error> {
         let mut input = self.input(sql, scope)?;
         let locked = row_locks::prepare(&mut input, &self.session, scope)?;
@@ -162,7 +163,7 @@ impl Planner {
             return Ok(answer);
         }
         let (execution, columns) =
-            self.optimize((sql, input), scope, memory_bytes, &mut lookup, Site::Requested).await?;
+            self.optimize((sql, input), scope, memory_bytes, &mut lookup, Some(precompute)).await?;
         let batches = Execution { pool: Arc::clone(pool), ..execution }.start().await;
         let batches =
             batches.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
@@ -176,14 +177,15 @@ impl Planner {
     }
 
     /// Returns the optimized plan of a statement, and its columns with their SQL types. Takes
-    /// `lookup` if the result must not be cached.
+    /// `lookup` if the result must not be cached. A worker must get the plan of its coordinator, so
+    /// it precomputes nothing.
     pub(crate) async fn optimize(
         &self,
         (sql, input): (&Statement, Input),
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
         lookup: &mut Option<ResultLookup>,
-        site: Site,
+        precompute: Option<Precompute>,
     ) -> Result<(Execution, SchemaRef), Error> {
         let (lowered, mut state) = Box::pin(self.lowered(input, scope, memory_bytes)).await?;
         let columns = lowered.described(lowered.plan.schema().inner(), scope.mode.dialect);
@@ -204,10 +206,9 @@ impl Planner {
             .optimize_once((sql, plan), scope, |it| optimized(it, scope, &state))
             .map_err(recovered)?;
         let plan = shared_filters::push_down(plan, &state).map_err(recovered)?;
-        let inner_sides = InnerSides { session: &self.session, scope, state: &state };
-        let restricted = match site {
-            Site::Requested => inner_sides.restrict(&plan).await.map_err(recovered)?,
-            Site::Worker => None,
+        let restricted = match precompute {
+            Some(it) => it(&plan, &self.session, scope, &state).await.map_err(recovered)?,
+            None => None,
         };
         let is_local = is_serial || restricted.is_some();
         let plan =

@@ -19,6 +19,16 @@ use crate::key_lookup::KEYS_MAX;
 use crate::key_lookup::probe::{Index, KeyRange, encode_values};
 use crate::snapshot::DatasetAt;
 
+/// The most memory that combining values may take. No memory pool accounts for it.
+pub(super) const COMBINED_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// What a value takes beside its contents.
+const VALUE_BYTES: usize = 48;
+
+/// Returns the memory that some encoded values take.
+pub(super) fn bytes_of<'v>(values: impl IntoIterator<Item = &'v Vec<u8>>) -> usize {
+    values.into_iter().map(|it| VALUE_BYTES + it.len()).sum()
+}
+
 /// The encoded values that a column may have.
 #[derive(Debug, Clone)]
 pub(super) enum Allowed {
@@ -42,6 +52,13 @@ type Alternatives<'a> = Vec<Alternative<'a>>;
 impl Allowed {
     fn null() -> Self {
         Self::Values(BTreeSet::from([vec![NULL_KEY]]))
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Values(values) => bytes_of(values),
+            Self::Range(range) => bytes_of([&range.start, &range.end]),
+        }
     }
 
     fn intersect(&mut self, other: &Self) {
@@ -98,7 +115,11 @@ pub(super) fn alternatives<'a>(
 
 fn both<'a>(one: Alternatives<'a>, other: Alternatives<'a>) -> Alternatives<'a> {
     let (mut many, mut few) = if other.len() <= one.len() { (one, other) } else { (other, one) };
-    if KEYS_MAX < many.len() * few.len() {
+    let bytes = |all: &[Alternative<'_>]| -> usize {
+        all.iter().flat_map(|it| it.columns.values()).map(Allowed::bytes).sum()
+    };
+    let combined = || many.len() * bytes(&few) + few.len() * bytes(&many);
+    if KEYS_MAX < many.len() * few.len() || (1 < many.len() && COMBINED_BYTES_MAX < combined()) {
         few = vec![Alternative::unrestricted()];
     }
     let (last, mut all) = (few.pop().expect("there is at least one"), Vec::new());
@@ -123,6 +144,19 @@ fn either<'a>(mut one: Alternatives<'a>, mut other: Alternatives<'a>) -> Option<
     }
     one.append(&mut other);
     (one.len() <= KEYS_MAX && one.iter().all(|it| !it.columns.is_empty())).then_some(one)
+}
+
+/// The optimizer leaves this of a comparison with NULL.
+fn is_never_true(filter: &Expr) -> bool {
+    match filter {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
+            is_never_true(left) || is_never_true(right)
+        }
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
+            is_never_true(right) && is_never_true(left)
+        }
+        _ => filter.as_literal().is_some_and(ScalarValue::is_null),
+    }
 }
 
 fn encoded(value: &ScalarValue) -> Option<Vec<u8>> {
@@ -170,7 +204,11 @@ impl<'a> Reader<'a> {
                 Some(both(self.read(left), self.read(right)))
             }
             Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
-                either(self.read(left), self.read(right))
+                match (is_never_true(left), is_never_true(right)) {
+                    (true, _) => Some(self.read(right)),
+                    (_, true) => Some(self.read(left)),
+                    _ => either(self.read(left), self.read(right)),
+                }
             }
             _ => self.restriction(filter).map(|it| vec![it]),
         };

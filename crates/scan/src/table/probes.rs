@@ -13,7 +13,7 @@ use alluvium_semantics::error::Error;
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{ConstraintKind, Field, IndexMethod};
 
-use super::conditions::{Allowed, Alternative};
+use super::conditions::{Allowed, Alternative, COMBINED_BYTES_MAX, bytes_of};
 use crate::key_lookup::KEYS_MAX;
 use crate::key_lookup::probe::{Index, KeyRange, Limit, Probe};
 use crate::snapshot::DatasetAt;
@@ -83,7 +83,7 @@ pub(super) fn choose(
     first: &[FirstRows],
 ) -> Option<Choice> {
     let mut choice = Choice { candidates: Vec::new(), is_speculative: false };
-    let mut ranges = 0;
+    let (mut ranges, mut bytes) = (0, 0);
     for alternative in alternatives {
         for first in first.iter().map(Some).chain(first.is_empty().then_some(None)) {
             let mut all =
@@ -93,12 +93,16 @@ pub(super) fn choose(
             let all = Vec::from_iter(all.into_iter().take(CANDIDATES_MAX).map(|it| it.1));
             if !choice.candidates.contains(&all) {
                 ranges += all[0].ranges.len();
+                bytes += bytes_of(all.iter().flat_map(|it| &it.ranges).map(|it| &it.end));
                 choice.candidates.push(all);
+            }
+            // A limit can split each range in two.
+            if 2 * KEYS_MAX < ranges || COMBINED_BYTES_MAX < bytes {
+                return None;
             }
         }
     }
-    // A limit can split each range in two.
-    (ranges <= 2 * KEYS_MAX).then_some(choice)
+    Some(choice)
 }
 
 /// Returns the index of the key, those of constraints, and then the others.
@@ -153,7 +157,8 @@ fn prefixes<'n>(
     let (mut all, mut given) = (vec![Vec::new()], 0);
     for name in names {
         let Some(Allowed::Values(values)) = alternative.columns.get(name.as_str()) else { break };
-        if KEYS_MAX < all.len() * values.len() {
+        let bytes = all.len() * bytes_of(values) + values.len() * bytes_of(&all);
+        if KEYS_MAX < all.len() * values.len() || COMBINED_BYTES_MAX < bytes {
             break;
         }
         let extended = all.iter().flat_map(|key| values.iter().map(|it| [&key[..], it].concat()));
@@ -173,6 +178,9 @@ fn probe(
         Some(Allowed::Range(range)) => Some(range),
         Some(Allowed::Values(_)) | None => None,
     };
+    let fits =
+        |it: &&KeyRange| prefixes.len() * bytes_of([&it.start, &it.end]) <= COMBINED_BYTES_MAX;
+    let bounded = bounded.filter(fits);
     let bounds = bounded.map_or(0, KeyRange::bounds);
     let used = &index.fields()[..given + usize::from(bounded.is_some())];
     let is_used = |name: &&str| used.iter().any(|it| it.name == *name);

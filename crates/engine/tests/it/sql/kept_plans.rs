@@ -143,6 +143,27 @@ async fn a_unique_check_looks_up_whole_values_of_any_type() {
     node.shutdown().await.expect("stops");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn nested_limits_above_joins_fall_back_to_a_whole_plan() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = open(&root).await;
+    run(&node, "CREATE TABLE e (g int, id int, PRIMARY KEY (g, id))").await;
+    run(&node, "INSERT INTO e SELECT i / 17, i % 17 FROM generate_series(0, 169) g(i)").await;
+    let mut sql = "SELECT id FROM e WHERE g = 0 ORDER BY id LIMIT 1".to_owned();
+    for _ in 0..3 {
+        sql = format!(
+            "SELECT a.id FROM e a JOIN ({sql}) b ON b.id <= a.id \
+             WHERE a.g IN (0, 1, 2, 3, 4, 5, 6, 7, 8, 9) ORDER BY a.id LIMIT 1"
+        );
+    }
+    for _ in 0..4 {
+        let before = planned(&node);
+        assert_eq!(numbers(&node, &sql).await, [[0]]);
+        assert_eq!(planned(&node), before + 1);
+    }
+    node.shutdown().await.expect("stops");
+}
+
 async fn create(root: &tempfile::TempDir, dialect: &str) -> Node {
     let node = open(root).await;
     run(&node, &format!("ALTER SYSTEM SET dialect = '{dialect}'")).await;

@@ -13,7 +13,7 @@ use arrow::util::pretty::pretty_format_batches;
 use super::{numbers, open, run};
 
 /// `$s` is a stream, `$v` a version, `$n` a value of `n`, and `$m` one of `mail`.
-const QUERIES: [&str; 40] = [
+const QUERIES: [&str; 44] = [
     "SELECT * FROM t WHERE s = $s ORDER BY v, n, mail",
     "SELECT count(*) FROM t WHERE s = $s AND v > $v",
     "SELECT max(v) FROM t WHERE s = $s",
@@ -36,6 +36,11 @@ const QUERIES: [&str; 40] = [
     "SELECT s, v FROM t WHERE s = $s OR n = $n OR mail = $m ORDER BY s, v",
     "SELECT count(*) FROM t WHERE n BETWEEN $n AND $n + 1 OR n BETWEEN $n + 1 AND $n + 2",
     "SELECT s, v FROM t WHERE n IS NULL ORDER BY s, v",
+    "SELECT s, v FROM t WHERE n IN ($n, NULL) OR (s, v) IN (($s, 1), (NULL, 2)) ORDER BY s, v",
+    "SELECT v, rank() OVER (ORDER BY v) FROM t WHERE s = (SELECT s FROM t WHERE mail = $m) ORDER BY v",
+    "SELECT v, rank() OVER (ORDER BY v) FROM t WHERE n = (SELECT max(n) FROM t) ORDER BY v",
+    "SELECT a.s, a.v, b.list FROM t a JOIN (SELECT s, list FROM t WHERE s < $s ORDER BY s, v LIMIT 2) b \
+     ON a.s = b.s ORDER BY 1, 2, b.list[1]",
     "SELECT s, v FROM t WHERE mail IS NOT DISTINCT FROM nullif($m, md5('1')) ORDER BY s, v",
     "SELECT mail FROM t WHERE mail LIKE substr($m, 1, 2) || '%' ORDER BY mail LIMIT 3",
     "SELECT mail FROM t WHERE mail LIKE substr($m, 1, 2) || '_%a%' ORDER BY mail LIMIT 3",
@@ -72,7 +77,7 @@ async fn check_like_a_scan(node: &Node, sql: &str, as_of: Option<LogIndex>) {
 
 async fn check_looked_up(node: &Node, sql: &str) {
     let plan = text(node, &format!("EXPLAIN {sql}"), SqlOptions::default()).await;
-    assert!(plan.contains("KeyLookupExec") && !plan.contains("DataSourceExec"), "{sql}: {plan}");
+    assert!(plan.contains("KeyLookupExec") && !plan.contains("file_groups"), "{sql}: {plan}");
 }
 
 fn filled(sql: &str, streams: u64, prng: &mut Prng) -> String {
@@ -134,7 +139,7 @@ async fn compare_through_changes(streams: u64, steps: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ranges_and_limits_equal_a_scan_through_writes_seals_and_compactions() {
-    compare_through_changes(8, 60).await;
+    compare_through_changes(8, 15).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -175,6 +180,21 @@ async fn the_next_index_is_tried_when_the_first_has_too_many_rows() {
     let sql = "SELECT count(*) FROM t WHERE state = 1 AND owner = 7";
     check_looked_up(&node, sql).await;
     assert_eq!(numbers(&node, sql).await, [[2]]);
+    node.shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_values_are_not_copied_into_each_alternative() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = open(&root).await;
+    run(&node, "CREATE TABLE t (a int, b int, s text, PRIMARY KEY (a, b, s))").await;
+    let pairs = Vec::from_iter((0..60).map(|it| format!("({it}, {it})"))).join(", ");
+    let long = (0..4).map(|it| format!("repeat('{it}', 20000)"));
+    let long = Vec::from_iter(long).join(", ");
+    let sql = format!("EXPLAIN SELECT a FROM t WHERE (a, b) IN ({pairs}) AND s IN ({long})");
+    let plan = node.sql(&sql, SqlOptions::default()).await.expect("plans");
+    let plan = format!("{:?}", plan.collect().await.expect("runs"));
+    assert!(plan.contains("columns=[a, b, s], ranges=1") && !plan.contains("keys=240"));
     node.shutdown().await.expect("stops");
 }
 
@@ -335,6 +355,11 @@ async fn files_whose_keys_overlap_get_one_run_that_follows_their_changes() {
 }
 
 mod slow {
+    #[tokio::test(flavor = "multi_thread")]
+    async fn pages_equal_a_scan_through_many_changes() {
+        super::compare_through_changes(8, 60).await;
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn runs_equal_a_scan_through_writes_seals_and_compactions() {
         super::compare_through_changes(10_000, 40).await;

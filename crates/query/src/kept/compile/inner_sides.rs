@@ -1,34 +1,45 @@
 //! Gives the inner side of a join its keys in a whole plan, as a kept join does when it runs.
 //!
 //! If the ordered index serves one side, its keys are computed while the statement is planned. They
-//! become a filter of the other side's scan, provided that an index then serves that too.
+//! become a filter of the other side's scan, provided that an index then serves that too. The value
+//! of a scalar subquery in a filter is computed early in the same way.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use datafusion::common::NullEquality;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::arrow::array::RecordBatch;
+use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::{DFSchemaRef, NullEquality, ScalarValue};
 use datafusion::datasource::source_as_provider;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::expr_rewriter::normalize_col;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{
-    Expr, Filter, Join, LogicalPlan, LogicalPlanBuilder, TableProviderFilterPushDown, TableScan,
+    EmptyRelation, Expr, Filter, Join, LogicalPlan, LogicalPlanBuilder,
+    TableProviderFilterPushDown, TableScan, Values, lit,
 };
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 
 use alluvium_scan::key_lookup::KEYS_MAX;
 use alluvium_scan::scope::QueryScope;
+use alluvium_scan::stats::QueryStats;
 use alluvium_semantics::mode::Distribution;
 
 use super::{Compiler, Joined, outer_sides, scans};
 use crate::kept::plan::among;
 use crate::plan::session::SharedSession;
 
-/// Rewrites optimized plans.
-pub(crate) struct InnerSides<'a> {
-    pub(crate) session: &'a SharedSession,
-    pub(crate) scope: &'a QueryScope,
-    pub(crate) state: &'a SessionState,
+/// The most parts of one plan that are computed early. Each join of a chain repeats those below it.
+const RUNS_MAX: usize = 12;
+
+/// Rewrites an optimized plan.
+struct InnerSides<'a> {
+    session: &'a SharedSession,
+    scope: &'a QueryScope,
+    state: &'a SessionState,
+    runs: AtomicUsize,
 }
 
 /// The way from the input of a join to a scan that has its keys.
@@ -39,15 +50,28 @@ struct Path<'p> {
     joined: Joined,
 }
 
+/// Returns an optimized plan with such filters, if it gets any.
+pub(crate) fn restrict_inner_sides<'a>(
+    plan: &'a LogicalPlan,
+    session: &'a SharedSession,
+    scope: &'a QueryScope,
+    state: &'a SessionState,
+) -> BoxFuture<'a, PlanResult<Option<LogicalPlan>>> {
+    let sides = InnerSides { session, scope, state, runs: AtomicUsize::new(0) };
+    let is_allowed = scope.allows_indexes() && scope.pending.distribution != Some(Distribution::On);
+    async move { if is_allowed { sides.restrict(plan).await } else { Ok(None) } }.boxed()
+}
+
 impl InnerSides<'_> {
-    /// Returns the plan with such filters, if it gets any.
-    pub(crate) async fn restrict(&self, plan: &LogicalPlan) -> PlanResult<Option<LogicalPlan>> {
-        if !self.scope.allows_indexes() || self.scope.pending.distribution == Some(Distribution::On)
-        {
+    async fn restrict(&self, plan: &LogicalPlan) -> PlanResult<Option<LogicalPlan>> {
+        if RUNS_MAX <= self.runs.load(Ordering::Relaxed) {
             return Ok(None);
         }
         let mut new = match plan {
-            LogicalPlan::Join(join) => self.restrict_join(plan, join).await?,
+            LogicalPlan::Join(join) => self.restrict_join(plan, join).await,
+            LogicalPlan::Filter(filter) if let LogicalPlan::TableScan(scan) = &*filter.input => {
+                return Ok(self.restrict_filter(filter, scan).await);
+            }
             _ => None,
         };
         for nth in 0..plan.inputs().len() {
@@ -63,25 +87,32 @@ impl InnerSides<'_> {
         Compiler::new(self.session, self.scope, 0)
     }
 
-    async fn restrict_join(
-        &self,
-        node: &LogicalPlan,
-        join: &Join,
-    ) -> PlanResult<Option<LogicalPlan>> {
+    fn is_served(&self, scan: &TableScan, joined: Joined) -> bool {
+        self.compiler().scan(scan, joined, self.state).is_ok()
+    }
+
+    /// Returns the rows of a plan if the index serves it, and records its scans in `stats`.
+    async fn rows(&self, plan: LogicalPlan, stats: &Arc<QueryStats>) -> Option<RecordBatch> {
+        let plan = self.compiler().optimized(plan, self.state).ok().filter(|it| !it.is_heavy)?;
+        (self.runs.fetch_add(1, Ordering::Relaxed) < RUNS_MAX).then_some(())?;
+        let scope = QueryScope { stats: Arc::default(), ..self.scope.clone() };
+        let rows = plan.run(plan.slots(&[])?, &scope, true).await.ok()?;
+        stats.add_scans(&scope.stats);
+        Some(rows)
+    }
+
+    async fn restrict_join(&self, node: &LogicalPlan, join: &Join) -> Option<LogicalPlan> {
         let keys: [Vec<Expr>; 2] = <(_, _)>::into(join.on.iter().cloned().unzip());
         let is_plain = join.null_equality == NullEquality::NullEqualsNothing;
         for &outer in outer_sides(join).iter().filter(|_| is_plain) {
-            let (inner, inputs) = (1 - outer, node.inputs());
-            let joined = keys[inner].iter().cloned().zip((0..).map(|key| (0, key))).collect();
-            if let Some(path) = self.path(inputs[inner], joined)
-                && let Some(filters) = self.filters(inputs[outer], &keys[outer], &path).await
-                && let Some(scan) = filtered(path.scan, filters)?
+            let joined = keys[1 - outer].iter().cloned().zip((0..).map(|key| (0, key))).collect();
+            if let Some(path) = self.path(node.inputs()[1 - outer], joined)
+                && let Some(new) = self.with_keys(node, outer, &keys[outer], &path).await
             {
-                let input = replaced(inputs[inner], &path.inputs, scan)?;
-                return with_input(node, inner, input).map(Some);
+                return Some(new);
             }
         }
-        Ok(None)
+        None
     }
 
     /// Finds a scan that an index serves with the values of `joined`, and not without them.
@@ -90,8 +121,9 @@ impl InnerSides<'_> {
             return None;
         }
         if let LogicalPlan::TableScan(scan) = node {
-            let is_served = |joined| self.compiler().scan(scan, joined, self.state).is_ok();
-            let gains = scan.fetch.is_none() && is_served(joined.clone()) && !is_served(Vec::new());
+            let gains = scan.fetch.is_none()
+                && self.is_served(scan, joined.clone())
+                && !self.is_served(scan, Vec::new());
             return gains.then_some(Path { inputs: Vec::new(), scan, joined });
         }
         node.inputs().into_iter().enumerate().find_map(|(nth, input)| {
@@ -101,35 +133,83 @@ impl InnerSides<'_> {
         })
     }
 
-    /// Returns the conditions that the keys of the outer side put on a scan, if they are few.
-    async fn filters(
+    /// Returns a join with the keys of the input at `outer` as a filter of a scan, if they are few.
+    async fn with_keys(
         &self,
-        outer: &LogicalPlan,
+        join: &LogicalPlan,
+        outer: usize,
         keys: &[Expr],
         path: &Path<'_>,
-    ) -> Option<Vec<Expr>> {
-        // The whole plan computes the same keys again.
-        if outer.exists(may_vary).ok()? || keys.iter().any(Expr::is_volatile) {
+    ) -> Option<LogicalPlan> {
+        let (side, inner, stats) = (join.inputs()[outer], 1 - outer, Arc::default());
+        let named = keys.iter().enumerate().map(|(nth, it)| it.clone().alias(format!("key#{nth}")));
+        let all = named.chain(side.schema().columns().into_iter().map(Expr::from));
+        let all = LogicalPlanBuilder::from(side.clone()).project(all).ok()?.build().ok()?;
+        if all.exists(|it| Ok(it.expressions().iter().any(Expr::is_volatile))).ok()? {
             return None;
         }
-        let named = keys.iter().enumerate().map(|(nth, it)| it.clone().alias(nth.to_string()));
-        let keys = LogicalPlanBuilder::from(outer.clone()).project(named).ok()?.build().ok()?;
-        // What it reads is recorded by the whole plan.
-        let scope = QueryScope { stats: Arc::default(), ..self.scope.clone() };
-        let plan = self.compiler().optimized(keys, self.state).ok().filter(|it| !it.is_heavy)?;
-        let keys = plan.run(plan.slots(&[])?, &scope, true).await.ok()?;
+        let rows = self.rows(all, &stats).await?;
         let columns = scans::in_table(path.joined.clone(), &path.scan.source.schema());
-        let lists = columns.iter().map(|(column, (_, key))| among(column, keys.column(*key)));
+        let lists = columns.iter().map(|(column, (_, key))| among(column, rows.column(*key)));
         let lists = lists.collect::<Result<Vec<_>, _>>().ok()?;
-        (lists.iter().all(|it| it.list.len() <= KEYS_MAX))
-            .then(|| lists.into_iter().map(Expr::InList).collect())
+        if lists.iter().any(|it| KEYS_MAX < it.list.len()) {
+            return None;
+        }
+        let scan = filtered(path.scan, lists.into_iter().map(Expr::InList).collect()).ok()??;
+        let input = replaced(join.inputs()[inner], &path.inputs, scan).ok()?;
+        let mut join = with_input(join, inner, input).ok()?;
+        // Otherwise the side stays, so that `EXPLAIN` shows it.
+        if side.exists(may_vary).ok()? {
+            join = with_input(&join, outer, values(&rows, keys.len(), side.schema()).ok()?).ok()?;
+            self.scope.stats.add_scans(&stats);
+        }
+        Some(join)
+    }
+
+    /// Returns the filter of a scan with the values of its subqueries, if an index then serves it.
+    async fn restrict_filter(&self, filter: &Filter, scan: &TableScan) -> Option<LogicalPlan> {
+        let (mut subqueries, stats) = (Vec::new(), Arc::default());
+        let list = filter.predicate.apply(|part| {
+            if let Expr::ScalarSubquery(it) = part {
+                subqueries.push((part, &it.subquery));
+            }
+            Ok(TreeNodeRecursion::Continue)
+        });
+        if list.is_err() || subqueries.is_empty() || self.is_served(scan, Vec::new()) {
+            return None;
+        }
+        let mut predicate = filter.predicate.clone();
+        for (subquery, plan) in subqueries {
+            let rows = self.rows(LogicalPlan::clone(plan), &stats).await?;
+            let value = match rows.num_rows() {
+                0 => ScalarValue::try_from(rows.column(0).data_type()).ok()?,
+                1 => ScalarValue::try_from_array(rows.column(0), 0).ok()?,
+                _ => return None,
+            };
+            let fill = |it: Expr| {
+                Ok(if it == *subquery {
+                    Transformed::yes(lit(value.clone()))
+                } else {
+                    Transformed::no(it)
+                })
+            };
+            predicate = predicate.transform_down(fill).ok()?.data;
+        }
+        let plan = LogicalPlan::Filter(Filter::try_new(predicate, Arc::clone(&filter.input)).ok()?);
+        let plan = self.state.optimizer().optimize(plan, self.state, |_, _| {}).ok()?;
+        let is_unserved = |it: &LogicalPlan| {
+            Ok(matches!(it, LogicalPlan::TableScan(it) if !self.is_served(it, Vec::new())))
+        };
+        (!plan.exists(is_unserved).ok()?).then(|| {
+            self.scope.stats.add_scans(&stats);
+            plan
+        })
     }
 }
 
 /// Returns whether an operator can have other rows when it runs again.
 fn may_vary(node: &LogicalPlan) -> PlanResult<bool> {
     let is_subquery = |it: &Expr| Ok(matches!(it, Expr::ScalarSubquery(_)));
-    let varies = |it: &Expr| it.is_volatile() || it.exists(is_subquery).unwrap_or(true);
     Ok(match node {
         LogicalPlan::Limit(_) | LogicalPlan::Sort(_) => true,
         // A sum of floats depends on the order of its rows.
@@ -139,7 +219,20 @@ fn may_vary(node: &LogicalPlan) -> PlanResult<bool> {
         LogicalPlan::TableScan(scan) => {
             scan.fetch.is_some() || !scans::is_stored(&source_as_provider(&scan.source)?)
         }
-        _ => node.expressions().iter().any(varies),
+        _ => node.expressions().iter().any(|it| it.exists(is_subquery).unwrap_or(true)),
+    })
+}
+
+/// Returns a plan with some rows, without their columns before `first`.
+fn values(rows: &RecordBatch, first: usize, schema: &DFSchemaRef) -> PlanResult<LogicalPlan> {
+    let literals = |row| {
+        let columns = rows.columns()[first..].iter();
+        columns.map(|it| ScalarValue::try_from_array(it, row).map(lit)).collect()
+    };
+    let (values, schema) = ((0..rows.num_rows()).map(literals), Arc::clone(schema));
+    Ok(match rows.num_rows() {
+        0 => LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema }),
+        _ => LogicalPlan::Values(Values { schema, values: values.collect::<PlanResult<_>>()? }),
     })
 }
 
