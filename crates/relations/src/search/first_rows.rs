@@ -1,5 +1,6 @@
 //! Tells a scan that only its first rows in some order are needed, so that it can use the ordered
-//! index. That is so below `LIMIT`, `min` and `max`. The plan keeps every operator.
+//! index. That is so below `ORDER BY .. LIMIT`, `EXISTS`, `min` and `max`. The plan keeps every
+//! operator.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few operators need only the first rows")]
 
@@ -60,9 +61,10 @@ fn limit_within(plan: LogicalPlan, reaches: &[Reach]) -> PlanResult<LogicalPlan>
 fn needs(node: &LogicalPlan) -> Option<(&LogicalPlan, Vec<SortExpr>, usize)> {
     match node {
         LogicalPlan::Sort(sort) => Some((&sort.input, sort.expr.clone(), sort.fetch?)),
+        // As for `EXISTS`. Larger limits keep the order of a scan, so that pages do not overlap.
         LogicalPlan::Limit(limit) => match (limit.get_skip_type(), limit.get_fetch_type()) {
-            (Ok(SkipType::Literal(skip)), Ok(FetchType::Literal(fetch))) => {
-                Some((&limit.input, Vec::new(), fetch?.saturating_add(skip)))
+            (Ok(SkipType::Literal(0)), Ok(FetchType::Literal(Some(1)))) => {
+                Some((&limit.input, Vec::new(), 1))
             }
             _ => None,
         },

@@ -51,7 +51,7 @@ const QUERIES: [&str; 44] = [
     "SELECT s, v FROM t WHERE s > $s AND length(mail) + n % 5 = 33 ORDER BY s, v LIMIT 4",
     "SELECT min(n), max(n), max(s), min(mail) FROM t",
     "SELECT max(n) FROM t WHERE v % 3 = 2",
-    "SELECT count(*) FROM (SELECT 1 FROM t WHERE n > $n AND v > 1 LIMIT 3) x",
+    "SELECT count(*) FROM (SELECT 1 FROM t WHERE n > $n AND v > 1 LIMIT 1) x",
     "SELECT abs(f) FROM t ORDER BY f DESC NULLS LAST LIMIT 9",
     "SELECT s, v FROM t WHERE f = 0 OR f BETWEEN -2.5 AND -1 OR f = 'NaN' ORDER BY s, v",
     "SELECT s, v FROM t WHERE s IN (SELECT unnest(ARRAY[$s, 'z', NULL])) ORDER BY s, v",
@@ -195,6 +195,18 @@ async fn long_values_are_not_copied_into_each_alternative() {
     let plan = node.sql(&sql, SqlOptions::default()).await.expect("plans");
     let plan = format!("{:?}", plan.collect().await.expect("runs"));
     assert!(plan.contains("columns=[a, b, s], ranges=1") && !plan.contains("keys=240"));
+    node.shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_without_an_order_do_not_overlap() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = open(&root).await;
+    run(&node, "CREATE TABLE t (a int, b int, PRIMARY KEY (a, b))").await;
+    run(&node, "INSERT INTO t VALUES (1, 4), (1, 3), (1, 2), (1, 1)").await;
+    let page = |skip| format!("SELECT b FROM t WHERE a = 1 LIMIT 2 OFFSET {skip}");
+    let pages = [numbers(&node, &page(0)).await, numbers(&node, &page(2)).await];
+    assert_eq!(pages.concat().concat(), [4, 3, 2, 1]);
     node.shutdown().await.expect("stops");
 }
 
