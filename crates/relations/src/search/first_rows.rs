@@ -28,7 +28,14 @@ pub fn limit_joined_scans(plan: LogicalPlan) -> PlanResult<LogicalPlan> {
 }
 
 fn limit_within(plan: LogicalPlan, reaches: &[Reach]) -> PlanResult<LogicalPlan> {
+    let mut drops_columns = false;
     let limited = plan.transform_down_with_subqueries(|node| {
+        let is_counted = drops_columns;
+        drops_columns = matches!(&node, LogicalPlan::Projection(it) if it.expr.is_empty());
+        // Without a sort, visible rows keep the order of a scan, so that pages do not overlap.
+        if matches!(node, LogicalPlan::Limit(_)) && !is_counted {
+            return Ok(Transformed::no(node));
+        }
         let Some((input, keys, rows @ 1..=ROWS_MAX)) = needs(&node) else {
             return Ok(Transformed::no(node));
         };
@@ -61,7 +68,7 @@ fn limit_within(plan: LogicalPlan, reaches: &[Reach]) -> PlanResult<LogicalPlan>
 fn needs(node: &LogicalPlan) -> Option<(&LogicalPlan, Vec<SortExpr>, usize)> {
     match node {
         LogicalPlan::Sort(sort) => Some((&sort.input, sort.expr.clone(), sort.fetch?)),
-        // As for `EXISTS`. Larger limits keep the order of a scan, so that pages do not overlap.
+        // As for `EXISTS`.
         LogicalPlan::Limit(limit) => match (limit.get_skip_type(), limit.get_fetch_type()) {
             (Ok(SkipType::Literal(0)), Ok(FetchType::Literal(Some(1)))) => {
                 Some((&limit.input, Vec::new(), 1))

@@ -207,6 +207,7 @@ async fn pages_without_an_order_do_not_overlap() {
     let page = |skip| format!("SELECT b FROM t WHERE a = 1 LIMIT 2 OFFSET {skip}");
     let pages = [numbers(&node, &page(0)).await, numbers(&node, &page(2)).await];
     assert_eq!(pages.concat().concat(), [4, 3, 2, 1]);
+    assert_eq!(numbers(&node, "SELECT b FROM t WHERE a = 1 LIMIT 1").await, [[4]]);
     node.shutdown().await.expect("stops");
 }
 
