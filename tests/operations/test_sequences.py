@@ -59,3 +59,19 @@ def test_the_restore_of_a_purged_table_repeats_no_value(node):
     node.sql("DROP TABLE bills PURGE")
     node.cli("backup", "restore", "b", "--table", "bills")
     assert next_id(node, "bills") > last
+
+
+def test_quick_an_explicit_cache_of_one_orders_values_across_nodes(cluster):
+    writers = [it.connect() for it in cluster("--dialect=postgresql")]
+    first = writers[0]
+    first.execute("CREATE TABLE journal (id bigint GENERATED ALWAYS AS IDENTITY (CACHE 1), n int)")
+    first.execute("CREATE TABLE copied (LIKE journal INCLUDING IDENTITY)")
+    first.execute("CREATE TABLE altered (id serial, n int)")
+    first.execute("ALTER SEQUENCE altered_id_seq CACHE 1")
+    for table in ("journal", "copied", "altered"):
+        insert = f"INSERT INTO {table} (n) VALUES (0) RETURNING id"
+        ids = [writers[turn // 5 % 3].execute(insert).fetchone()[0] for turn in range(30)]
+        assert ids == sorted(set(ids)), table
+    assert first.execute("SELECT DISTINCT cache_size FROM pg_sequences").fetchall() == [(1,)]
+    with pytest.raises(psycopg.Error, match="CACHE must be greater than zero"):
+        first.execute("CREATE SEQUENCE none CACHE 0")

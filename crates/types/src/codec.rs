@@ -370,9 +370,7 @@ fn version_of_step(step: &Step) -> u16 {
                 ),
             ..
         }) => DEPENDENCY_FORMAT,
-        Step::Define(Definition::Sequence(_, crate::SequenceChange::ExpectNotPast(_))) => {
-            DEPENDENCY_FORMAT
-        }
+        Step::Define(Definition::Sequence(_, change)) => change.format(),
         Step::Define(definition)
             if definition.stored_sql().is_some_and(needs_dependency_format) =>
         {
@@ -392,7 +390,6 @@ fn version_of_step(step: &Step) -> u16 {
             | Definition::DropViewIfExists(_)
             | Definition::SetDialect(_)
             | Definition::DropIndex(..)
-            | Definition::Sequence(..)
             | Definition::SetProperty(
                 _,
                 Property::DeclaredType(..)

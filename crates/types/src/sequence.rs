@@ -5,6 +5,7 @@ use std::fmt;
 
 use bincode::{Decode, Encode};
 
+use crate::codec::{DEPENDENCY_FORMAT, IDENTITY_FORMAT};
 use crate::{DatasetKey, DatasetName, LogIndex};
 
 /// How a stored default names a sequence, before its id.
@@ -97,7 +98,7 @@ pub struct SequenceOptions {
     pub max: i64,
     /// The first value, also after `RESTART`.
     pub start: i64,
-    /// The fewest values that a node allocates at a time.
+    /// The fewest values that a node allocates at a time, or [`Self::ORDERED`].
     pub cache: u32,
     /// Whether it begins again after its last value.
     pub cycles: bool,
@@ -113,6 +114,16 @@ pub struct SequencePosition {
 }
 
 impl SequenceOptions {
+    /// The `cache` of an explicit `CACHE 1`: values ascend in time across all nodes. It needs entry
+    /// format 15.
+    pub const ORDERED: u32 = 0;
+
+    /// Returns whether its `cache` is [`Self::ORDERED`].
+    #[must_use]
+    pub fn is_ordered(&self) -> bool {
+        self.cache == Self::ORDERED
+    }
+
     /// Returns the lowest and the highest value of an integer type.
     #[must_use]
     pub fn range_of(bits: u8) -> (i64, i64) {
@@ -135,8 +146,8 @@ impl SequenceOptions {
     pub fn fault(&self, position: SequencePosition) -> Option<String> {
         let (&Self { bits, min, max, .. }, (low, high)) = (self, Self::range_of(self.bits));
         let outside = [self.start, position.value].into_iter().find(|it| !(min..=max).contains(it));
-        Some(if self.increment == 0 || self.cache == 0 {
-            "INCREMENT and CACHE must not be zero".to_owned()
+        Some(if self.increment == 0 {
+            "INCREMENT must not be zero".to_owned()
         } else if ![16, 32, 64].contains(&bits) || min < low || high < max {
             format!("MINVALUE {min} or MAXVALUE {max} is out of range for a {bits}-bit integer")
         } else if max <= min {
@@ -188,6 +199,25 @@ pub enum SequenceChange {
     Advance(SequencePosition),
     /// Holds unless it is past this position. It needs entry format 15.
     ExpectNotPast(SequencePosition),
+}
+
+impl SequenceChange {
+    /// Returns the oldest entry format that has it.
+    pub(crate) fn format(&self) -> u16 {
+        match self {
+            Self::Create(_, options) | Self::Alter(options, _) if options.is_ordered() => {
+                DEPENDENCY_FORMAT
+            }
+            Self::ExpectNotPast(_) => DEPENDENCY_FORMAT,
+            Self::Create(..)
+            | Self::Alter(..)
+            | Self::Set(_)
+            | Self::Rename(_)
+            | Self::Own(_)
+            | Self::Drop
+            | Self::Advance(_) => IDENTITY_FORMAT,
+        }
+    }
 }
 
 /// Allocates a block of values to the proposer, if the sequence is still as that has read it.

@@ -2,6 +2,8 @@
 //!
 //! A block is twice as large as the last if that was used up within a second, and otherwise has the
 //! least size. So a rarely used sequence has no gaps, and a busy one costs few entries.
+//!
+//! Of an ordered sequence, a node uses its block only until another node has allocated a later one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,6 +15,7 @@ use alluvium_types::{
     Allocation, Command, Definition, DefinitionFault, LogIndex, Maintenance, Rejection,
     SequenceChange, SequenceId, SequenceOptions, SequencePosition, Step, Transaction,
 };
+use tokio::sync::OwnedMutexGuard;
 
 use super::ClientEffects;
 use crate::api::Caller;
@@ -35,6 +38,7 @@ struct Block {
     /// It is valid while the sequence's record has this index.
     changed_at: LogIndex,
     values: Values,
+    last: i64,
     size: u64,
     allocated_at_ns: u64,
 }
@@ -134,7 +138,11 @@ impl ClientEffects {
                 *position = SequencePosition { value: block.1, is_called: true };
             }
         } else {
-            let (block, changed_at) = (self.block(id), record_of(view, id)?.changed_at);
+            let SequenceRecord { changed_at, options, .. } = record_of(view, id)?;
+            if self.needs_read_index(options) {
+                return Ok(None);
+            }
+            let block = self.block(id);
             let is_enough = |it: &tokio::sync::MutexGuard<'_, Block>| {
                 it.changed_at == changed_at && count as u64 <= it.values.left
             };
@@ -145,10 +153,28 @@ impl ClientEffects {
         Ok(Some(values))
     }
 
+    fn needs_read_index(&self, options: SequenceOptions) -> bool {
+        options.is_ordered() && self.proposer.cx.is_clustered()
+    }
+
+    /// Locks this node's block. That of an ordered sequence is discarded unless it is the newest.
+    async fn usable_block(&self, id: SequenceId) -> Result<OwnedMutexGuard<Block>, Error> {
+        let record = || record_of(self.proposer.cx.view(), id);
+        let is_ordered = self.needs_read_index(record()?.options);
+        if is_ordered {
+            self.proposer.linearizable().await?;
+        }
+        let mut block = self.block(id).lock_owned().await;
+        if is_ordered && record()?.position.value != block.last {
+            *block = Block::default();
+        }
+        Ok(block)
+    }
+
     /// Returns the next values, from as many new blocks as that takes.
     pub(super) async fn allocate(&self, id: SequenceId, count: usize) -> Result<Vec<i64>, Error> {
-        let (cx, block) = (&self.proposer.cx, self.block(id));
-        let (mut block, mut values, mut tries) = (block.lock().await, Vec::with_capacity(count), 0);
+        let (cx, mut block) = (&self.proposer.cx, self.usable_block(id).await?);
+        let (mut values, mut tries) = (Vec::with_capacity(count), 0);
         loop {
             let record @ SequenceRecord { changed_at, position, options, .. } =
                 record_of(cx.view(), id)?;
@@ -170,7 +196,7 @@ impl ClientEffects {
             } else {
                 1
             };
-            let size = size.max(options.cache.into());
+            let size = size.max(options.cache.max(1).into());
             let asked = Allocation {
                 sequence: id,
                 changed_at,
@@ -187,6 +213,7 @@ impl ClientEffects {
                     *block = Block {
                         changed_at,
                         values: Values::between(range, options),
+                        last: range.1,
                         size,
                         allocated_at_ns: now_ns,
                     };

@@ -77,9 +77,13 @@ pub fn with_options(kind: Generated, options: SequenceOptions) -> Expr {
         if kind == Generated::Always { "ALWAYS" } else { "BY DEFAULT" },
         if cycles { "" } else { "NO" },
     );
+    let cache = match cache {
+        1 => String::new(),
+        values => format!("CACHE {}", values.max(1)),
+    };
     let clause = format!(
         "ADD GENERATED {kind} AS IDENTITY (INCREMENT {increment} MINVALUE {min} MAXVALUE {max} \
-         START {start} CACHE {cache} {no} CYCLE)"
+         START {start} {cache} {no} CYCLE)"
     );
     marked(IDENTITY, &clause)
 }

@@ -7,7 +7,7 @@ use alluvium_types::{SequenceOptions, TEMPORARY_SCHEMA};
 
 use super::objects::ParsedDdl;
 use crate::parser::cursor::Cursor;
-use crate::parser::error::Error;
+use crate::parser::error::{Error, invalid};
 
 /// A statement before its names are looked up.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct SequenceClauses {
     max: Option<Option<i64>>,
     start: Option<i64>,
     pub restart: Option<Option<i64>>,
-    cache: Option<i64>,
+    cache: Option<u32>,
     cycles: Option<bool>,
     pub owner: Option<Vec<Ident>>,
     /// The `SEQUENCE NAME` of an identity column.
@@ -75,7 +75,11 @@ impl SequenceClauses {
                 || matches!(words.next(), Some(Token::Number(..) | Token::Minus));
             self.restart = Some(has_value.then(|| integer(words)).transpose()?);
         } else if words.take("CACHE") {
-            self.cache = Some(integer(words)?);
+            self.cache = Some(match integer(words)? {
+                ..=0 => return Err(invalid("CACHE must be greater than zero")),
+                1 => SequenceOptions::ORDERED,
+                values => u32::try_from(values).unwrap_or(u32::MAX),
+            });
         } else if words.take("CYCLE") {
             self.cycles = Some(true);
         } else if words.take_all(&["NO", "CYCLE"]) {
@@ -108,8 +112,7 @@ impl SequenceClauses {
         let max = self.max.unwrap_or(kept.map(|it| it.max)).unwrap_or(max);
         let start =
             self.start.or(old.map(|it| it.start)).unwrap_or(if increment < 0 { max } else { min });
-        let cache = self.cache.map(|it| u32::try_from(it.max(0)).unwrap_or(u32::MAX));
-        let cache = cache.or(old.map(|it| it.cache)).unwrap_or(1);
+        let cache = self.cache.or(old.map(|it| it.cache)).unwrap_or(1);
         let cycles = self.cycles.or(old.map(|it| it.cycles)).unwrap_or(false);
         SequenceOptions { bits, increment, min, max, start, cache, cycles }
     }

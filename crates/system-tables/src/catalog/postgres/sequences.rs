@@ -133,7 +133,7 @@ pub(super) fn rows(table: &str, relations: &[Relation]) -> Columns {
         ("seqmax", "max_value", bigints(|it| Some(it.options.max))),
         ("seqincrement", "increment_by", bigints(|it| Some(it.options.increment))),
         ("seqcycle", "cycle", flags(all().map(|(_, it)| it.options.cycles))),
-        ("seqcache", "cache_size", bigints(|it| Some(it.options.cache.into()))),
+        ("seqcache", "cache_size", bigints(|it| Some(it.options.cache.max(1).into()))),
     ];
     if table == "pg_sequence" {
         let own = [
