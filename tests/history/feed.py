@@ -85,6 +85,7 @@ class Stream:
 
     def __init__(self, lake: Lake, consumer: Consumer):
         path = f"/catalog/datasets/by-name/{consumer.name}/changes?cursor={quote(consumer.cursor)}"
+        path += f"&where={quote(consumer.where)}" if consumer.where else ""
         lake.note(consumer.branch, None, f"GET {path}")
         self.connection, self.events = lake.node.connect(), queue.SimpleQueue()
         self.connection.request("GET", path, headers=lake.headers(consumer.branch, None))
@@ -207,6 +208,7 @@ def follow(trial: Trial, s: Step):
     rows = list(found.state.rows) if found else []
     copied = table if table.created <= index else None
     consumer = Consumer(s.branch, s.table, copied, str(index), index, rows)
+    consumer.where = "_index > 0" if s.one_in(2, "filter") else None
     if number in trial.streams:
         trial.streams.pop(number).close()
     trial.model.consumers[number] = consumer

@@ -289,6 +289,8 @@ class Consumer:
     index: int
     rows: list[Row]
     is_within_write: bool = False
+    # A filter that keeps every row, whatever the table's columns become.
+    where: str | None = None
 
 
 @dataclass

@@ -357,6 +357,7 @@ pub(crate) enum Log {
     #[command(verbatim_doc_comment, after_help = examples!(
         "alluvium log follow flights",
         "alluvium log follow flights --from 0 --no-wait",
+        "alluvium log follow flights --where 'delay > 60'",
     ))]
     Follow {
         /// Table or view name
@@ -364,6 +365,9 @@ pub(crate) enum Log {
         /// Cursor or log index to continue after [default: now]
         #[arg(long, value_name = "CURSOR")]
         from: Option<alluvium_engine::FeedCursor>,
+        /// Print only the inserted and deleted rows for which this SQL condition holds
+        #[arg(long = "where", value_name = "CONDITION")]
+        filter: Option<String>,
         /// Exit at the latest change instead of waiting for more
         #[arg(long)]
         no_wait: bool,

@@ -40,7 +40,7 @@ holders! {
     Readers,
     /// Results that outlive their lease, such as a cursor `WITH HOLD`, with their spill files.
     HeldResults,
-    /// The caches in memory and on disk.
+    /// The caches in memory and on disk, and the changes that wait for subscribers.
     Caches,
     /// The last errors of the jobs, which can quote a value.
     JobErrors,

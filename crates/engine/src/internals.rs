@@ -125,6 +125,7 @@ pub fn finds_entry(node: &Node, index: LogIndex) -> (bool, bool) {
         board,
         lance,
         is_single_node: cx.is_single_node(),
+        cluster_id: cx.cluster_id(),
     };
     let entries = NodeLog::new(cx.raft.clone()).entries(index.0..=index.0);
     (facts.term(index).expect("no error").is_some(), !entries.expect("no error").is_empty())

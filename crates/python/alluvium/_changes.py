@@ -9,7 +9,7 @@ from typing import Any
 import pyarrow as pa
 
 from ._client import Client, Connection
-from ._errors import UnavailableError
+from ._errors import OperationalError, UnavailableError
 from ._protocol import Message, responses
 
 
@@ -33,9 +33,15 @@ class ChangeFeed(Iterator[Change]):
     """
 
     def __init__(
-        self, client: Client, branch: str | None, table: str, cursor: str, end: int | None
+        self,
+        client: Client,
+        branch: str | None,
+        table: str,
+        cursor: str,
+        end: int | None,
+        where: str | None = None,
     ) -> None:
-        self._client, self._branch, self._table = client, branch, table
+        self._client, self._branch, self._table, self._where = client, branch, table, where
         self.cursor, self._end = cursor, end
         # The rest of the last message, and the cursor after it.
         self._changes: deque[Change] = deque()
@@ -60,9 +66,13 @@ class ChangeFeed(Iterator[Change]):
 
     def _open(self, connection: Connection) -> Iterator[Message]:
         request = {"name": self._table, "cursor": self.cursor}
+        if self._where is not None:
+            request["filter"] = self._where
         messages = responses(connection.start("Lake/FollowChanges", request, self._branch, None))
         if (first := next(messages, None)) is None:
             raise UnavailableError("the server is stopping")
+        if self._where is not None and not first.is_filtered:
+            raise OperationalError("the server does not support `where`; upgrade it")
         return chain([first], messages)
 
     def _receive(self) -> None:

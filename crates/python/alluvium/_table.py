@@ -71,14 +71,18 @@ class Table:
             lambda it: of_query(responses(it.start("Lake/Search", request, self._branch)))
         )
 
-    def changes(self, cursor: str | int | None = None, *, follow: bool = False) -> ChangeFeed:
+    def changes(
+        self, cursor: str | int | None = None, *, follow: bool = False, where: str | None = None
+    ) -> ChangeFeed:
         """Returns the changes after a cursor or log index: 0 is the start, and `None` is now.
 
-        The feed ends when it has caught up. With `follow`, it waits for more changes.
+        The feed ends when it has caught up. With `follow`, it waits for more changes. `where` is a
+        SQL condition on the inserted or deleted row.
         """
         now = self._lake.sql("SELECT 1").index
         start = str(now if cursor is None else cursor)
-        return ChangeFeed(self._client, self._branch, self.name, start, None if follow else now)
+        end = None if follow else now
+        return ChangeFeed(self._client, self._branch, self.name, start, end, where)
 
     def version(self, stream: str) -> int:
         """Returns the version of the last event of a stream, or 0 if it has none."""

@@ -245,6 +245,7 @@ def test_a_feed_resumes_within_a_write(lake):
     table = lake.table("fed")
     _, first, second = table.changes(0)
     assert list(table.changes(first.cursor)) == [second]
+    assert list(table.changes(0, where="id > 1"))[1:] == [second]
     feed = table.changes(follow=True)
     index = lake.sql("DELETE FROM fed WHERE id = 1").index
     change = next(feed)

@@ -57,6 +57,7 @@ use kept::Candidate;
 pub(crate) mod activity;
 mod by_key;
 mod caches;
+pub(crate) mod feed;
 mod history;
 mod kept;
 mod predicate;

@@ -42,7 +42,7 @@ mod exec;
 // Joins that spill, and their runtime filters.
 mod join;
 
-pub use alluvium_relations::changes::cursor::FeedCursor;
+pub use alluvium_relations::changes::cursor::{CursorFault, FeedCursor, FeedIdentity};
 pub use alluvium_relations::changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
 pub use alluvium_relations::identity::table_reference;
 pub use alluvium_relations::search::description::{IndexInfo, SearchTarget};
@@ -78,6 +78,7 @@ pub use distributed::cluster::{
     Cluster, Connection, Request as PeerRequest, Response as PeerResponse,
 };
 pub use engine::activity::{QueryReport, WriteProgress};
+pub use engine::feed::{FeedRange, FeedSelection};
 pub use engine::{QueryConfig, QueryEngine};
 pub use exec::stream::QueryStream;
 pub use literal_insert::LiteralInsert;

@@ -57,6 +57,11 @@ pub trait SystemSource: Send + Sync {
         false
     }
 
+    /// Returns the identity of the cluster. A restore or a recovery gives it another.
+    fn cluster_id(&self) -> u128 {
+        0
+    }
+
     /// Returns the periodic jobs of the node.
     fn jobs(&self) -> Vec<JobReport> {
         Vec::new()

@@ -175,6 +175,17 @@ pub enum Error {
         /// The index of the cursor.
         at: LogIndex,
     },
+    /// A cursor of the change feed whose consumer has other rows than this feed had at its index.
+    #[error(
+        "the cursor at index {at} is of another cluster, or of an earlier definition of {table:?}; \
+         copy its rows again, and follow it from there"
+    )]
+    OtherFeed {
+        /// The table or view.
+        table: String,
+        /// The index of the cursor.
+        at: LogIndex,
+    },
     /// AS OF a tag that does not exist.
     #[error("tag {name:?} does not exist")]
     TagNotFound {

@@ -30,6 +30,7 @@ struct Follower {
     headers: HeaderMap,
     node: Node,
     table: String,
+    filter: Option<String>,
     /// The cursor of the last message.
     cursor: Option<FeedCursor>,
     feed: ChangeFeed,
@@ -44,11 +45,11 @@ impl Feeds {
         headers: HeaderMap,
         request: v1::FollowChangesRequest,
     ) -> Result<BoxStream<'static, Result<Changes, Status>>, Status> {
-        let v1::FollowChangesRequest { name: table, cursor } = request;
+        let v1::FollowChangesRequest { name: table, cursor, filter } = request;
         let cursor = cursor.as_deref().map(parse_cursor).transpose()?;
-        let (node, feed) =
-            (self.gate.admit(NEEDS, &headers).await?, ChangeFeed::new(&table, cursor));
-        let mut follower = Follower { gate: self.gate.clone(), headers, node, table, cursor, feed };
+        let (gate, node) = (self.gate.clone(), self.gate.admit(NEEDS, &headers).await?);
+        let feed = open(&table, cursor, filter.as_deref());
+        let mut follower = Follower { gate, headers, node, table, filter, cursor, feed };
         let first = follower.next().await?;
         let rest = stream::try_unfold(follower, async |mut follower| {
             Ok(Some((follower.next().await?, follower)))
@@ -69,9 +70,13 @@ impl Follower {
                 self.cursor = Some(changes.cursor);
                 return Ok(changes);
             }
-            (self.node, self.feed) = (node, ChangeFeed::new(&self.table, self.cursor));
+            (self.node, self.feed) = (node, open(&self.table, self.cursor, self.filter.as_deref()));
         }
     }
+}
+
+fn open(table: &str, cursor: Option<FeedCursor>, filter: Option<&str>) -> ChangeFeed {
+    filter.into_iter().fold(ChangeFeed::new(table, cursor), ChangeFeed::with_filter)
 }
 
 fn parse_cursor(text: &str) -> Result<FeedCursor, Status> {
@@ -93,11 +98,15 @@ pub(crate) fn encode(rows: &RecordBatch, format: Format) -> Result<Bytes, Status
 }
 
 /// Returns changes as a gRPC message.
-pub(crate) fn message(changes: Result<Changes, Status>) -> Result<v1::ChangeBatch, Status> {
+pub(crate) fn message(
+    changes: Result<Changes, Status>,
+    is_filtered: bool,
+) -> Result<v1::ChangeBatch, Status> {
     let Changes { cursor, rows, .. } = changes?;
     let arrow_stream = rows.map(|rows| encode(&rows, Format::ArrowStream)).transpose()?;
     Ok(v1::ChangeBatch {
         cursor: cursor.to_string(),
         arrow_stream: arrow_stream.unwrap_or_default(),
+        is_filtered,
     })
 }

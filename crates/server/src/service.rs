@@ -58,8 +58,10 @@ macro_rules! lake {
                 let (limit, (metadata, _, request)) =
                     (deadline::of(request.metadata()), request.into_parts());
                 let feeds = Feeds { gate: self.gate.clone(), shutdown: self.shutdown.clone() };
+                let is_filtered = request.filter.is_some();
+                let message = move |changes| change_feed::message(changes, is_filtered);
                 let changes = within(limit, feeds.follow(metadata.into_headers(), request)).await?;
-                Ok(changes.map(|changes| changes.map(change_feed::message).boxed()))
+                Ok(changes.map(|changes| changes.map(message).boxed()))
             }
 
             $(async fn $streaming(

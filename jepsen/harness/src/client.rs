@@ -268,8 +268,11 @@ impl Lake {
         name: &str,
         cursor: &str,
     ) -> Result<(String, Vec<(String, Row)>), Fault> {
-        let message =
-            v1::FollowChangesRequest { name: name.to_owned(), cursor: Some(cursor.to_owned()) };
+        let message = v1::FollowChangesRequest {
+            name: name.to_owned(),
+            cursor: Some(cursor.to_owned()),
+            filter: None,
+        };
         let mut client = self.client.clone();
         let call = async move {
             let mut messages = client.follow_changes(self.request(message)).await?.into_inner();

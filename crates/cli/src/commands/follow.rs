@@ -14,8 +14,8 @@ use crate::failure::Failure;
 use crate::output::{Format, QueryResult, print_result};
 use crate::retry::{Backoff, with_retries};
 
-/// A table, and the cursor to continue after.
-type Start<'a> = (&'a str, Option<FeedCursor>);
+/// A table, the cursor to continue after, and a filter.
+type Start<'a> = (&'a str, Option<FeedCursor>, Option<&'a str>);
 
 pub(super) async fn run(
     start: Start<'_>,
@@ -41,8 +41,8 @@ pub(super) async fn run(
     followed.map_err(Failure::of_read)
 }
 
-async fn embedded(node: &Node, (table, from): Start<'_>, end: u64) -> Result<(), Failure> {
-    let mut feed = ChangeFeed::new(table, from);
+async fn embedded(node: &Node, (table, from, filter): Start<'_>, end: u64) -> Result<(), Failure> {
+    let mut feed = filter.into_iter().fold(ChangeFeed::new(table, from), ChangeFeed::with_filter);
     loop {
         let changes = node.next_changes(&mut feed).await?;
         print(changes.rows.into_iter().collect()).await?;
@@ -54,13 +54,14 @@ async fn embedded(node: &Node, (table, from): Start<'_>, end: u64) -> Result<(),
 
 async fn remote(
     connection: &Connection,
-    (table, mut from): Start<'_>,
+    (table, mut from, filter): Start<'_>,
     end: u64,
 ) -> Result<(), Failure> {
     loop {
         let request = v1::FollowChangesRequest {
             name: table.to_owned(),
             cursor: from.map(|it| it.to_string()),
+            filter: filter.map(str::to_owned),
         };
         let open = || async {
             let opened = connection.call(request.clone(), LakeClient::follow_changes).await;
@@ -68,7 +69,12 @@ async fn remote(
         };
         let mut messages = with_retries(Backoff::STANDARD, true, open).await?;
         // An error that lasts is that of the next request, too.
-        while let Ok(Some(v1::ChangeBatch { cursor, arrow_stream })) = messages.message().await {
+        while let Ok(Some(message)) = messages.message().await {
+            let v1::ChangeBatch { cursor, arrow_stream, is_filtered } = message;
+            if filter.is_some() && !is_filtered {
+                let message = "the server does not support --where; upgrade it".to_owned();
+                return Err(Failure::of_kind(ErrorKind::Precondition, message, None));
+            }
             if !arrow_stream.is_empty() {
                 print(decode_stream(&arrow_stream, StreamLimits::standard())?.1).await?;
             }

@@ -27,8 +27,9 @@ pub(super) async fn log(log: &Log, backend: &Backend, format: Format) -> Result<
             fields.extend((format != Format::Table).then_some("table"));
             print_records(format, &fields, &records)
         }
-        Log::Follow { table, from, no_wait } => {
-            Box::pin(super::follow::run((table, *from), *no_wait, backend, format)).await
+        Log::Follow { table, from, filter, no_wait } => {
+            let start = (table.as_str(), *from, filter.as_deref());
+            Box::pin(super::follow::run(start, *no_wait, backend, format)).await
         }
         Log::Show { index } => {
             let records = read(Some(*index), 1).await?.records;

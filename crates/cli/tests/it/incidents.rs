@@ -55,6 +55,11 @@ mod slow {
     }
 
     #[test]
+    fn feed() {
+        pytest(&["test_feed.py", "-k", "not quick"]);
+    }
+
+    #[test]
     fn memory() {
         pytest(&["test_memory.py", "-k", "not quick"]);
     }

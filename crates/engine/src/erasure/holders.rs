@@ -57,6 +57,7 @@ impl Eraser {
                     self.held.revoke(open.id, &tables, open.record.stage_since);
                 }
                 (H::Caches, _) => {
+                    self.feeds.clear();
                     self.query.clear_caches()?;
                     self.inventory.on_cache(DiskCache::clear).await?;
                 }
@@ -88,7 +89,9 @@ impl Eraser {
 
     async fn await_readers(&self) {
         let have_ended = self.inventory.leases.barrier();
+        let now_ns = self.cx.clock.monotonic_ns();
         while !have_ended() {
+            self.feeds.end_queries(now_ns);
             self.wait_for("the queries, transactions and backups that began earlier").await;
         }
     }

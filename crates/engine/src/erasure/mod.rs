@@ -48,6 +48,7 @@ use crate::job_runner::JobRunner;
 use crate::log::proposer::Proposer;
 use crate::log::replay::Operation;
 use crate::maintenance::log_truncation::LogTruncator;
+use crate::sql::change_feed::registry::Feeds;
 use crate::sql::held::HeldResults;
 use crate::tables::types::TombstoneKeys;
 
@@ -65,6 +66,7 @@ const ATTEMPTS_MAX: usize = 4;
 pub(crate) struct Eraser {
     pub(crate) query: Arc<QueryEngine>,
     pub(crate) held: Arc<HeldResults>,
+    pub(crate) feeds: Arc<Feeds>,
     pub(crate) delta: Arc<DeltaExporter>,
     pub(crate) lance: Arc<LanceExporter>,
     pub(crate) indexer: Arc<Indexer>,

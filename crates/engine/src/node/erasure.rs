@@ -19,6 +19,7 @@ impl Node {
         Eraser {
             query: Arc::clone(&self.parts.query),
             held: Arc::clone(&self.parts.held),
+            feeds: Arc::clone(&self.parts.feeds),
             delta: Arc::clone(&self.parts.integrity.exporter),
             lance: Arc::clone(&self.parts.integrity.lance),
             indexer: Arc::clone(&self.parts.indexer),

@@ -1,5 +1,6 @@
 //! Branches, dropped tables and the change feed.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::node::Node;
 use crate::sql::branches::BranchDiff;
-use crate::sql::change_feed::{ChangeFeed, Changes};
+use crate::sql::change_feed::{ChangeFeed, Changes, Subscriber};
 
 impl Node {
     /// Returns a handle that reads and writes the tables of a branch. `main` is the default one.
@@ -72,6 +73,9 @@ impl Node {
     /// If the table does not exist or the client may no longer read it; of the kind `OutOfRange` if
     /// the cursor is below the retention floor. After any error, the feed is still at its cursor.
     pub async fn next_changes(&self, feed: &mut ChangeFeed) -> Result<Changes, Error> {
-        Box::pin(self.executor().next_changes(feed)).await
+        let (parts, feeds) = (Arc::clone(&self.parts), Arc::clone(&self.parts.feeds));
+        let system = Self { parts, proposer: self.proposer.as_system(), session: None }.executor();
+        let subscriber = Box::new(Subscriber { feeds, client: self.executor(), system });
+        Box::pin(subscriber.next_changes(feed)).await
     }
 }

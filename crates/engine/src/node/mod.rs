@@ -20,6 +20,7 @@ use crate::log::proposer::Proposer;
 use crate::privileges::Identity;
 use crate::replica::Replica;
 use crate::runtime::tasks::Tasks;
+use crate::sql::change_feed::registry::Feeds;
 use crate::sql::held::HeldResults;
 use crate::tables::key_locks::KeyLocks;
 use crate::tables::write::combiner::Combiner;
@@ -98,6 +99,7 @@ struct Parts {
     combiner: Arc<Combiner>,
     key_locks: Arc<KeyLocks>,
     held: Arc<HeldResults>,
+    feeds: Arc<Feeds>,
     erasures: Arc<crate::erasure::progress::Progress>,
     assumes_stable_keys: AtomicBool,
     effects: Arc<SharedEffects>,

@@ -168,7 +168,7 @@ impl Node {
         tasks.extend([
             replica.periodic(
                 Arc::clone(&self.parts.query),
-                EvictionJob(Arc::clone(&replica.inventory)),
+                EvictionJob(Arc::clone(&replica.inventory), Arc::clone(&self.parts.feeds)),
             ),
             replica.periodic(Arc::new(own.importer()), ImportJob::new(replica.runner.clone())),
             replica.periodic(Arc::new(own.executor()), TtlJob::new(replica.runner.clone())),
@@ -268,6 +268,7 @@ impl Parts {
             probes: Arc::default(),
             key_locks: Arc::default(),
             held: Arc::default(),
+            feeds: Arc::default(),
             erasures: Arc::default(),
             assumes_stable_keys: AtomicBool::new(false),
             awaits_dialect: AtomicBool::new(false),

@@ -12,11 +12,12 @@ use crate::config::Config;
 use crate::error::Error;
 use crate::files::inventory::FileInventory;
 use crate::job_runner::{Job, Periodic};
+use crate::sql::change_feed::registry::Feeds;
 
 const EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-pub(crate) struct EvictionJob(pub(crate) Arc<FileInventory>);
+pub(crate) struct EvictionJob(pub(crate) Arc<FileInventory>, pub(crate) Arc<Feeds>);
 
 impl Periodic for EvictionJob {
     const JOB: Job = Job::Caches;
@@ -27,6 +28,7 @@ impl Periodic for EvictionJob {
     }
 
     async fn run(&mut self, query: &QueryEngine) -> Result<(), Error> {
+        self.1.evict_unused(self.0.cx.clock.monotonic_ns());
         query.release()?;
         self.0.on_cache(DiskCache::trim).await
     }

@@ -59,6 +59,7 @@ pub(crate) fn open_query(
         board: Arc::clone(board),
         lance,
         is_single_node: replica.cx.is_single_node(),
+        cluster_id: replica.cx.cluster_id(),
     };
     let sources = Sources {
         view: Arc::clone(store) as _,
@@ -83,11 +84,16 @@ pub(crate) struct NodeFacts {
     pub(crate) board: Arc<Board>,
     pub(crate) lance: Arc<LanceDirectory>,
     pub(crate) is_single_node: bool,
+    pub(crate) cluster_id: u128,
 }
 
 impl SystemSource for NodeFacts {
     fn is_single_node(&self) -> bool {
         self.is_single_node
+    }
+
+    fn cluster_id(&self) -> u128 {
+        self.cluster_id
     }
 
     fn jobs(&self) -> Vec<JobReport> {

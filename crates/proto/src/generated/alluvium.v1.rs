@@ -1691,6 +1691,9 @@ pub struct FollowChangesRequest {
     /// The cursor to continue after, or a log index. If absent, the feed starts now.
     #[prost(string, optional, tag = "2")]
     pub cursor: ::core::option::Option<::prost::alloc::string::String>,
+    /// A SQL condition on the inserted or deleted row. Other kinds of change are always sent.
+    #[prost(string, optional, tag = "3")]
+    pub filter: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeBatch {
@@ -1701,6 +1704,9 @@ pub struct ChangeBatch {
     /// empty if nothing has changed.
     #[prost(bytes = "bytes", tag = "2")]
     pub arrow_stream: ::prost::bytes::Bytes,
+    /// Whether the request's filter applies. An older server ignores the filter, and leaves this unset.
+    #[prost(bool, tag = "3")]
+    pub is_filtered: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EraseRequest {

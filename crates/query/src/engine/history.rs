@@ -1,12 +1,9 @@
-//! The entry points for branches, reads of the past and the change feed.
+//! The entry points for branches and reads of the past.
 
 use std::sync::Arc;
 
-use alluvium_relations::changes::cursor::{FeedCursor, followed};
-use alluvium_relations::name_lookup::{TableOrView, table_not_found};
-use alluvium_semantics::error::Error;
 use alluvium_state_machine::OnBranch;
-use alluvium_types::{DatasetKey, LogIndex, Rights};
+use alluvium_types::LogIndex;
 
 use super::QueryEngine;
 
@@ -22,35 +19,5 @@ impl QueryEngine {
     #[must_use]
     pub fn with_names_at(&self, now: LogIndex) -> Self {
         Self { names_at: Some(now), ..self.clone() }
-    }
-
-    /// Returns the table of an exact name, or the table under the view of that name.
-    ///
-    /// # Errors
-    /// If it does not exist, or the user lacks the privilege to read it.
-    pub fn base_table(
-        &self,
-        name: &str,
-        at: LogIndex,
-        rights: &Rights,
-    ) -> Result<DatasetKey, Error> {
-        self.followed_table((name, FeedCursor::after(at)), at, rights)
-    }
-
-    /// As [`Self::base_table`], for the table in which a cursor of the change feed continues.
-    ///
-    /// # Errors
-    /// As [`Self::base_table`]; [`Error::OtherTable`].
-    pub fn followed_table(
-        &self,
-        (name, cursor): (&str, FeedCursor),
-        at: LogIndex,
-        rights: &Rights,
-    ) -> Result<DatasetKey, Error> {
-        let scope = self.scope(at, &Arc::default(), (rights.clone(), None))?;
-        match TableOrView::by_name(&followed(name, cursor, &scope)?, at, &scope)? {
-            Some(found) => Ok(found.dataset()),
-            None => Err(table_not_found(name, at, &scope)?),
-        }
     }
 }

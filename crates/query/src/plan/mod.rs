@@ -126,7 +126,8 @@ impl Planner {
             .chain(privileges(scope))
             .chain(object_functions(scope))
             .chain(effect_functions(scope))
-            .chain(settings(scope));
+            .chain(settings(scope))
+            .chain([alluvium_relations::changes::log_index(scope)]);
         for function in functions {
             state.register_udf(Arc::new(function)).map_err(Error::setup)?;
         }

@@ -4,11 +4,12 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use alluvium_scan::scope::QueryScope;
 use alluvium_semantics::error::Error;
 use alluvium_state_machine::catalog;
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{DatasetKey, LogIndex};
 
 use crate::identity::{is_live, table_reference};
@@ -16,7 +17,8 @@ use crate::name_lookup::TableOrView;
 
 /// Set in the stamp of a cursor that names its table. No log index has this bit.
 const NAMES_TABLE: u64 = 1 << 63;
-/// The bits of such a stamp that tell one erasure from the next. The others are a hash of the table.
+/// The bits of such a stamp that tell one erasure from the next. A feed flips those of its origin;
+/// see [`FeedIdentity`]. The others are a hash of the table.
 const ERASURE_BITS: u64 = (1 << 24) - 1;
 
 /// A position in the change feed of a table. It is valid on every node.
@@ -123,6 +125,74 @@ impl FromStr for FeedCursor {
         let (index, skip) = text.split_once(':').unwrap_or((text, "0"));
         let (skip, stamp) = skip.split_once('@').unwrap_or((skip, "0"));
         Ok(Self { index: LogIndex(index.parse()?), skip: skip.parse()?, stamp: stamp.parse()? })
+    }
+}
+
+/// What the cursors of a feed belong to: a table, in one cluster, as one definition of a view shows
+/// it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FeedIdentity {
+    pub table: DatasetKey,
+    view: Option<u64>,
+    /// That of its cursors at the end of a write.
+    stamp: u64,
+    /// A hash of the cluster and the view. It is not zero, which the cursors of releases have.
+    origin: u64,
+}
+
+/// Why a cursor cannot continue in a feed of its table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CursorFault {
+    /// An erasure may have changed the rows that it has counted.
+    Erased,
+    /// It is of another cluster, or of another definition of the view.
+    OtherFeed,
+}
+
+impl FeedIdentity {
+    pub fn of(found: &TableOrView, scope: &QueryScope) -> Result<Self, Error> {
+        let (table, view) = match found {
+            TableOrView::Dataset(table) => (table.key(), None),
+            TableOrView::View(view) => (view.dataset().key(), Some(view.fingerprint())),
+        };
+        let cluster = scope.sources.system.cluster_id().to_le_bytes();
+        let origin = (xxh3_64_with_seed(&cluster, view.unwrap_or(0)) & ERASURE_BITS).max(1);
+        // During an upgrade, an older member would take the origin for an erasure.
+        let is_known = DEPENDENCY_FORMAT <= scope.usable_format()?;
+        let stamp = stamp_of(table) | if is_known { origin } else { 0 };
+        Ok(Self { table, view, stamp, origin })
+    }
+
+    pub fn is_view(self) -> bool {
+        self.view.is_some()
+    }
+
+    /// Returns the position after a log entry.
+    pub fn after(self, index: LogIndex) -> FeedCursor {
+        self.within(index, 0, LogIndex(0))
+    }
+
+    /// Returns the position `skip` changes into the entry after `index`, as counted after the
+    /// table's erasure at `rewritten_at`.
+    pub fn within(self, index: LogIndex, skip: u64, rewritten_at: LogIndex) -> FeedCursor {
+        FeedCursor { index, skip, stamp: self.stamp ^ (rewritten_at.0 & ERASURE_BITS) }
+    }
+
+    /// Checks a cursor. One of another table has no fault, because it starts at the `create`.
+    pub fn fault(self, cursor: FeedCursor, rewritten_at: LogIndex) -> Option<CursorFault> {
+        if !cursor.names_table() {
+            return cursor.is_outdated_by(rewritten_at).then_some(CursorFault::Erased);
+        }
+        let erasure = if 0 < cursor.skip { rewritten_at.0 } else { 0 };
+        // What it has counted after, if it is of a release or of this feed.
+        let counted = [0, self.origin].map(|origin| (cursor.stamp & ERASURE_BITS) ^ origin);
+        if (cursor.stamp ^ self.stamp) & !ERASURE_BITS != 0
+            || counted.contains(&(erasure & ERASURE_BITS))
+        {
+            return None;
+        }
+        let is_earlier = counted.iter().any(|it| *it < erasure);
+        Some(if is_earlier { CursorFault::Erased } else { CursorFault::OtherFeed })
     }
 }
 

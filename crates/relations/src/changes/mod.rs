@@ -7,7 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cursor::{FeedCursor, followed};
+use cursor::{FeedCursor, FeedIdentity, followed};
+use datafusion::arrow::array::Int64Array;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableFunctionArgs, TableFunctionImpl, TableProvider};
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -15,7 +16,7 @@ use datafusion::common::{plan_datafusion_err, plan_err};
 use datafusion::datasource::TableType;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDF};
 use datafusion::sql::sqlparser::ast::Ident;
 use reader::{Before, ChangeScan};
 
@@ -26,6 +27,7 @@ use alluvium_scan::snapshot::{DatasetAt, RetentionGuard};
 use alluvium_scan::table::search_exec::{Plan, SearchExec};
 use alluvium_scan::table::{DatasetTable, written_rows};
 use alluvium_semantics::error::{Error, unsupported};
+use alluvium_semantics::functions::Plain;
 use alluvium_sql::syntax::{Relation, Version, normalized};
 use alluvium_state_machine::catalog::{self, TableChange};
 use alluvium_state_machine::{Table, ViewError};
@@ -38,6 +40,7 @@ pub mod cursor;
 mod deleted;
 mod reader;
 mod rewrite;
+pub mod selection;
 
 /// The column of the change feed with the log index of a change.
 pub const CHANGE_INDEX_COLUMN: &str = "_index";
@@ -54,6 +57,15 @@ const LOOKUPS_MAX: usize = 4_096;
 /// Adds the function to the session of one query.
 pub fn install(state: &mut SessionState, scope: &Arc<QueryScope>) {
     state.register_udtf(FUNCTION, Arc::new(ChangesFunction(Arc::clone(scope))));
+}
+
+/// Returns `log_index()`: the index at which a statement reads, and after which its changes begin.
+pub fn log_index(scope: &QueryScope) -> ScalarUDF {
+    let at = i64::try_from(scope.default_index().0).unwrap_or(i64::MAX);
+    let call = Plain::new(("log_index", 0..=0), DataType::Int64, move |_, rows| {
+        Ok(Arc::new(Int64Array::from_value(at, rows)))
+    });
+    call.stable().into()
 }
 
 /// Returns whether a plan calls the function.
@@ -98,6 +110,13 @@ impl TableFunctionImpl for ChangesFunction {
             source.check_since(after, scope)?;
         }
         let Source { found, columns } = source;
+        // The text of a view stays the same in a restored cluster.
+        if let Some(cursor) = cursor.filter(|_| scope.within.is_none())
+            && FeedIdentity::of(&found, scope)?.fault(cursor, LogIndex(0)).is_some()
+        {
+            let table = found.name().to_owned();
+            return Err(Error::OtherFeed { table, at: cursor.index }.into());
+        }
         let dataset = match &found {
             TableOrView::Dataset(dataset) => dataset.clone(),
             TableOrView::View(view) => view.dataset().clone(),

@@ -17,6 +17,7 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{Cast, Expr, Operator, TableProviderFilterPushDown, binary_expr};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
+use xxhash_rust::xxh3::Xxh3Default;
 
 use alluvium_scan::cache::results::Versions;
 use alluvium_scan::delegate_scan;
@@ -40,6 +41,7 @@ use crate::condition::{with_declared_types, with_marks};
 use crate::identity::{source_at, unmet_use};
 use crate::lower::{columns_of, result::declared_types};
 
+pub mod compiled;
 pub mod query;
 pub mod redaction;
 pub mod settings;
@@ -177,6 +179,35 @@ impl ViewAt {
         }
     }
 
+    /// Returns a hash of what it shows of that table. Cursors of the change feed have it, so it must
+    /// be the same in every version.
+    pub fn fingerprint(&self) -> u64 {
+        let (definition, mut hash) = (&self.record.definition, Xxh3Default::new());
+        let mut add = |part: &[u8]| {
+            hash.update(&(part.len() as u64).to_le_bytes());
+            hash.update(part);
+        };
+        for ViewColumn { name, source, redaction } in &definition.columns {
+            add(name.as_bytes());
+            // A column of the table may be renamed.
+            match (&self.base, self.dataset().schema.field(source)) {
+                (Base::Dataset(_), Some(field)) => add(&field.id.0.to_le_bytes()),
+                _ => add(source.as_bytes()),
+            }
+            match redaction {
+                None => add(&[]),
+                Some(Redaction::Null) => add(&[0]),
+                Some(Redaction::Mask { prefix, suffix }) => add(&[*prefix, *suffix]),
+                Some(Redaction::Hash) => add(&self.record.hash_key),
+            }
+        }
+        add(definition.filter.as_ref().map_or("", |it| it.predicate.as_str()).as_bytes());
+        if let Base::View(view) = &self.base {
+            add(&view.fingerprint().to_le_bytes());
+        }
+        hash.digest()
+    }
+
     /// Applies the view to other rows with the columns of [`Self::dataset`]. The columns `extra` are
     /// passed through, and so are the rows for which the SQL condition `always` over them holds.
     pub fn over(
@@ -281,6 +312,24 @@ pub fn stored_format(table: &dyn TableProvider, column: &str) -> Option<TextForm
         Some(view) => stored_format(view.base.as_ref(), view.source_of(column)?),
         None => table.downcast_ref::<DatasetTable>()?.dataset().format_of(column),
     }
+}
+
+/// Plans a condition on the rows of a table, whose columns have their SQL types in it.
+pub fn row_filter(
+    table: &Arc<dyn TableProvider>,
+    planner: &SessionState,
+    mode: &SqlMode,
+    text: &Statement,
+) -> PlanResult<Expr> {
+    let (schema, columns) = (table.schema(), columns_of(table, planner)?);
+    let formats = |column: &str| {
+        stored_format(table.as_ref(), column)
+            .or_else(|| columns.types[schema.index_of(column).ok()?].format())
+    };
+    let marked =
+        with_declared_types(&with_marks(&schema, &formats), &declared_types(&columns.schema));
+    let filter = condition((planner, mode), &schema, marked, text)?;
+    guarded_filter(filter, schema.try_into()?, planner, mode)
 }
 
 /// Returns a condition over the sources of its columns, if it cannot fail and compares only columns
@@ -410,12 +459,7 @@ impl ViewTable {
                 let (rules, text) = Rules::of_stored(&filter.predicate);
                 let mode = SqlMode::from(rules);
                 let planner = settings::in_mode(planner, &mode);
-                let planner: &SessionState = &planner;
-                let formats = |column: &str| stored_format(self.base.as_ref(), column);
-                let declared = declared_types(&columns_of(&self.base, planner)?.schema);
-                let marked = with_declared_types(&with_marks(&base, &formats), &declared);
-                let filter = condition((planner, &mode), &base, marked, &Statement::from(text))?;
-                let filter = guarded_filter(filter, Arc::clone(&base).try_into()?, planner, &mode)?;
+                let filter = row_filter(&self.base, &planner, &mode, &Statement::from(text))?;
                 below.push(filter.clone());
                 Some(filter)
             }

@@ -143,7 +143,7 @@ impl ExecutionPlan for ViewExec {
 
 /// Returns what may be told of a failure below a view. A filter fails on a value, which the message has and the view may not show; nor
 /// is the name told of a view that this one is over.
-fn sanitized(view: &str, error: DataFusionError) -> DataFusionError {
+pub(super) fn sanitized(view: &str, error: DataFusionError) -> DataFusionError {
     let is_of_filter = match find::<Error>(&error) {
         Some(own) => matches!(own, Error::ViewBroken { .. }),
         // Functions fail in every way, also with the error of a library of theirs: a pattern that is none is repeated. So what may

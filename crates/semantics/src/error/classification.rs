@@ -24,7 +24,9 @@ impl Error {
             Self::ColumnNotFound { .. } => Some("42703"),
             Self::TableAmbiguous { .. } => Some("42P09"),
             Self::ParameterMissing { .. } => Some("08P01"),
-            Self::ViewBroken { .. } | Self::OtherTable { .. } => Some("55000"),
+            Self::ViewBroken { .. } | Self::OtherTable { .. } | Self::OtherFeed { .. } => {
+                Some("55000")
+            }
             Self::TooLong { .. } => Some("22001"),
             Self::Plan { .. } => Some("42000"),
             Self::Evaluation { source } => Some(state_of(source)),
@@ -108,9 +110,10 @@ impl Error {
             Self::Refused { kind, .. } => *kind,
             Self::TooLong { .. } => ErrorKind::InvalidArgument,
             Self::Deadline { .. } | Self::Cancelled => ErrorKind::DeadlineExceeded,
-            Self::KeyNotUnique { .. } | Self::ViewBroken { .. } | Self::OtherTable { .. } => {
-                ErrorKind::Precondition
-            }
+            Self::KeyNotUnique { .. }
+            | Self::ViewBroken { .. }
+            | Self::OtherTable { .. }
+            | Self::OtherFeed { .. } => ErrorKind::Precondition,
             Self::Spill { source } if source.kind() == StorageFull => ErrorKind::ResourceExhausted,
             Self::Spill { .. } => ErrorKind::Unavailable,
             // A disk that fails under the directory for spilled rows is no bug.

@@ -28,13 +28,15 @@ pub(super) const LAST_EVENT_ID: &str = "last-event-id";
 #[serde(deny_unknown_fields)]
 struct Position {
     cursor: Option<String>,
+    #[serde(rename = "where")]
+    filter: Option<String>,
 }
 
 pub(super) async fn changes(call: Call) -> HandlerResult {
-    let Position { cursor } = call.parameters()?;
+    let Position { cursor, filter } = call.parameters()?;
     // A browser that reconnects repeats the URL of its first request.
     let cursor = call::one(&call.parts.headers, LAST_EVENT_ID)?.map(str::to_owned).or(cursor);
-    let request = v1::FollowChangesRequest { name: call.named, cursor };
+    let request = v1::FollowChangesRequest { name: call.named, cursor, filter };
     let changes = call.feeds.follow(call.parts.headers, request).await?;
     let events = changes.scan(false, |has_failed, changes| {
         let events = changes.and_then(|changes| events_of(&changes));

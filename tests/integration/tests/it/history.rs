@@ -6,6 +6,7 @@ mod feed;
 mod identity;
 mod merge;
 mod model;
+mod subscribers;
 
 use std::path::Path;
 use std::time::Duration;

@@ -15,11 +15,18 @@ pub(super) static OPERATIONS: &[Operation] = &[
             kind: "string",
             about: "The cursor to continue after. It overrides the query parameter.",
         }],
-        parameters: &[Parameter {
-            name: "cursor",
-            kind: "string",
-            about: "The cursor to continue after, or a log index. Default: start now.",
-        }],
+        parameters: &[
+            Parameter {
+                name: "cursor",
+                kind: "string",
+                about: "The cursor to continue after, or a log index. Default: start now.",
+            },
+            Parameter {
+                name: "where",
+                kind: "string",
+                about: "A SQL condition on the inserted or deleted row.",
+            },
+        ],
         gives: &[(200, &[plain(history::EVENT_STREAM)])],
         call: |call| history::changes(call).boxed(),
         ..READ

@@ -18,13 +18,14 @@ pub(super) async fn drain(
     table: &str,
     after: FeedCursor,
 ) -> Vec<(FeedCursor, String)> {
-    let (mut feed, end, mut all) =
-        (ChangeFeed::new(table, Some(after)), node.applied(), Vec::new());
+    drain_feed(node, ChangeFeed::new(table, Some(after))).await
+}
+
+pub(super) async fn drain_feed(node: &Node, mut feed: ChangeFeed) -> Vec<(FeedCursor, String)> {
+    let (end, mut all) = (node.applied(), Vec::new());
     loop {
-        let changes = node
-            .next_changes(&mut feed)
-            .await
-            .unwrap_or_else(|error| panic!("{table} after {after}: {error}"));
+        let changes = node.next_changes(&mut feed).await;
+        let changes = changes.unwrap_or_else(|error| panic!("{feed:?}: {error}"));
         for line in changes.rows.iter().flat_map(lines) {
             let (cursor, change) = line.split_once(',').expect("it has a cursor");
             all.push((cursor.parse().expect("a cursor"), change.to_owned()));
@@ -35,7 +36,7 @@ pub(super) async fn drain(
     }
 }
 
-fn without_cursors(changes: &[(FeedCursor, String)]) -> Vec<&str> {
+pub(super) fn without_cursors(changes: &[(FeedCursor, String)]) -> Vec<&str> {
     changes.iter().map(|(_, change)| change.split_once(',').expect("it has an index").1).collect()
 }
 
@@ -167,8 +168,9 @@ async fn server_sent_events_resume_at_the_last_id_and_end_with_a_revocation() {
                 return serde_json::from_str::<serde_json::Value>(data).expect("JSON");
             }
         };
-        let table = lake.node.dataset("t", None).await.expect("exists").dataset;
-        let cursor = FeedCursor::in_table(table, LogIndex(first)).to_string();
+        let (cursor, _) = drain(&lake.node, "t", FeedCursor::default()).await.remove(2);
+        assert_eq!(cursor, FeedCursor::after(LogIndex(first)));
+        let cursor = cursor.to_string();
         let expected = serde_json::json!({"_cursor": cursor, "_index": first, "_change": "insert", "key": "b", "value": 2});
         assert_eq!(next_data().await, expected);
         lake.append(&[("c", 3)]).await;

@@ -1,0 +1,189 @@
+//! The changes of a range that a subscriber has yet to receive, and their cursors.
+
+use std::collections::VecDeque;
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use alluvium_query::{FeedCursor, FeedIdentity, FeedSelection};
+use alluvium_rows::slice_bytes;
+use alluvium_types::LogIndex;
+use arrow::array::{AsArray as _, RecordBatch, StringArray, StringBuilder};
+use arrow::compute::filter_record_batch;
+use arrow::datatypes::{DataType, Field, Schema, UInt64Type};
+use arrow::error::ArrowError;
+use futures::StreamExt as _;
+
+use super::CURSOR_COLUMN;
+use crate::error::Error;
+use crate::sql::query::SqlExecutor;
+use crate::sql::stream::QueryStream;
+
+/// Bytes of a range that are read ahead.
+pub(super) const READ_AHEAD_BYTES: u64 = 4 * 1024 * 1024;
+/// Bytes of one result, unless a single row is larger.
+pub(super) const BATCH_BYTES: u64 = 1024 * 1024;
+
+/// A subscriber's view and filter.
+#[derive(Debug)]
+pub(super) struct Selection {
+    pub(super) compiled: Arc<FeedSelection>,
+    /// Whether its results end with a column that says which rows are kept.
+    pub(super) has_filter: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Page {
+    pub(super) identity: FeedIdentity,
+    /// The cursor at which it was opened.
+    pub(super) start: FeedCursor,
+    pub(super) end: LogIndex,
+    /// A time before its query took a read lease.
+    pub(super) opened_at_ns: u64,
+    pub(super) rewritten_at: LogIndex,
+    /// The number of leading rows that the consumer has already received.
+    skip: u64,
+    selection: Option<Selection>,
+    /// Selected changes.
+    ready: VecDeque<RecordBatch>,
+    rest: Rest,
+}
+
+/// The table's changes that a page has not selected yet.
+#[derive(Debug)]
+enum Rest {
+    /// All of its range, for which it will open a query.
+    Range,
+    Query(Box<QueryStream>),
+    Rows(RecordBatch),
+    Nothing,
+}
+
+/// Returns the log index of each change.
+pub(super) fn indexes_of(changes: &RecordBatch) -> &[u64] {
+    changes.column(0).as_primitive::<UInt64Type>().values()
+}
+
+impl Page {
+    pub(super) fn new(
+        identity: FeedIdentity,
+        start: FeedCursor,
+        end: LogIndex,
+        rewritten_at: LogIndex,
+        selection: Option<Selection>,
+    ) -> Self {
+        Self {
+            identity,
+            start,
+            end,
+            opened_at_ns: u64::MAX,
+            rewritten_at,
+            skip: start.skip(),
+            selection,
+            ready: VecDeque::new(),
+            rest: Rest::Range,
+        }
+    }
+
+    /// Gives it all changes of its range.
+    pub(super) fn of_rows(self, rows: RecordBatch) -> Self {
+        Self { rest: Rest::Rows(rows), ..self }
+    }
+
+    pub(super) fn needs_query(&self) -> bool {
+        matches!(self.rest, Rest::Range | Rest::Query(_))
+    }
+
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.ready.is_empty() && matches!(self.rest, Rest::Nothing)
+    }
+
+    async fn next_batch(&mut self, system: &SqlExecutor) -> Result<Option<RecordBatch>, Error> {
+        let mut query = match std::mem::replace(&mut self.rest, Rest::Nothing) {
+            Rest::Nothing => return Ok(None),
+            Rest::Rows(rows) => return Ok(Some(rows)),
+            Rest::Query(query) => query,
+            Rest::Range => {
+                self.opened_at_ns = system.cx.clock.monotonic_ns();
+                let query = system.table_changes(self.identity.table, self.start.index, self.end);
+                Box::new(Box::pin(query).await?)
+            }
+        };
+        let batch = query.next().await.transpose()?;
+        if batch.is_some() {
+            self.rest = Rest::Query(query);
+        }
+        Ok(batch)
+    }
+
+    pub(super) async fn read_ahead(&mut self, system: &SqlExecutor) -> Result<(), Error> {
+        let mut bytes: u64 = self.ready.iter().map(slice_bytes).sum();
+        // The cursor of a row depends on the next row, so the last batch stays until there is one.
+        while (bytes < READ_AHEAD_BYTES || self.ready.len() < 2)
+            && let Some(mut batch) = self.next_batch(system).await?
+        {
+            if let Some(selection) = &self.selection {
+                batch = system.tables.query.select_changes(&selection.compiled, batch).await?;
+            }
+            let of_first = indexes_of(&batch).partition_point(|it| *it <= self.start.index.0 + 1);
+            let skipped = of_first.min(usize::try_from(self.skip).unwrap_or(usize::MAX));
+            self.skip -= skipped as u64;
+            let batch = batch.slice(skipped, batch.num_rows() - skipped);
+            if 0 < batch.num_rows() {
+                bytes += slice_bytes(&batch);
+                self.ready.push_back(batch);
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves `cursor` past the next rows that are ready. Returns those that the filter keeps, each
+    /// with its cursor.
+    pub(super) fn take(&mut self, cursor: &mut FeedCursor) -> Result<Option<RecordBatch>, Error> {
+        let Some(mut rows) = self.ready.pop_front() else { return Ok(None) };
+        while 1 < rows.num_rows() && BATCH_BYTES < slice_bytes(&rows) {
+            let half = rows.num_rows() / 2;
+            self.ready.push_front(rows.slice(half, rows.num_rows() - half));
+            rows = rows.slice(0, half);
+        }
+        let kept = self.selection.as_ref().filter(|it| it.has_filter).map(|_| {
+            let last = rows.num_columns() - 1;
+            rows.remove_column(last).as_boolean().clone()
+        });
+        let (indexes, mut cursors) = (indexes_of(&rows), StringBuilder::new());
+        let after_last = self.ready.front().map_or(u64::MAX, |next| indexes_of(next)[0]);
+        for (row, &index) in indexes.iter().enumerate() {
+            let before = LogIndex(index - 1);
+            *cursor = if index < indexes.get(row + 1).copied().unwrap_or(after_last) {
+                self.identity.after(LogIndex(index))
+            } else {
+                let skip = if cursor.index == before { cursor.skip() + 1 } else { 1 };
+                self.identity.within(before, skip, self.rewritten_at)
+            };
+            if kept.as_ref().is_none_or(|kept| kept.value(row)) {
+                write!(cursors, "{cursor}").expect("it writes to memory");
+                cursors.append_value("");
+            }
+        }
+        if let Some(kept) = kept {
+            rows = filter_record_batch(&rows, &kept).map_err(alluvium_rows::Error::from)?;
+        }
+        let rows = with_cursors(&rows, cursors.finish()).map_err(alluvium_rows::Error::from)?;
+        Ok(Some(rows).filter(|it| 0 < it.num_rows()))
+    }
+}
+
+/// Puts the cursors first. A column of the table with their name gets underscores after it.
+fn with_cursors(rows: &RecordBatch, cursors: StringArray) -> Result<RecordBatch, ArrowError> {
+    let schema = rows.schema();
+    let (mut fields, mut columns) = (schema.fields().to_vec(), rows.columns().to_vec());
+    if let Some(field) = fields.iter_mut().find(|it| it.name() == CURSOR_COLUMN) {
+        let mut name = CURSOR_COLUMN.to_owned();
+        while schema.column_with_name(&name).is_some() {
+            name.push('_');
+        }
+        *field = Arc::new(Field::clone(field).with_name(name));
+    }
+    fields.insert(0, Arc::new(Field::new(CURSOR_COLUMN, DataType::Utf8, false)));
+    columns.insert(0, Arc::new(cursors));
+    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
+}
