@@ -65,7 +65,25 @@ impl QueryEngine {
     /// As planning `changes()` for that range; [`Error::Predicate`] for an invalid filter.
     pub async fn feed_selection(
         &self,
+        range: FeedRange<'_>,
+        filter: Option<String>,
+        at: LogIndex,
+        rights: &Rights,
+    ) -> Result<FeedSelection, Error> {
+        match self.compile_selection(range, None, filter.clone(), at, rights).await {
+            // A view has the present names of its table's columns.
+            Err(Error::ViewBroken { .. }) if range.end < at => {
+                let to_now = FeedRange { end: at, ..range };
+                self.compile_selection(to_now, Some(range.end), filter, at, rights).await
+            }
+            compiled => compiled,
+        }
+    }
+
+    async fn compile_selection(
+        &self,
         FeedRange { name, identity, after, end }: FeedRange<'_>,
+        rows_at: Option<LogIndex>,
         filter: Option<String>,
         at: LogIndex,
         rights: &Rights,
@@ -78,7 +96,7 @@ impl QueryEngine {
             let input = planner.input(&query, &scope)?;
             let (lowered, state) = Box::pin(planner.lowered(input, &scope, memory_bytes)).await?;
             let columns = result_columns(&lowered, scope.mode.dialect);
-            Selection::of(&lowered.plan, &columns, filter.as_deref(), &state)
+            Selection::of(&lowered.plan, &columns, rows_at, filter.as_deref(), &state)
                 .map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))
         };
         let compiled = Arc::new(self.plan(&self.streaming, compile).await?);

@@ -47,6 +47,11 @@ impl CompiledView {
         Ok((name.map(|name| Self { name, layers }), table))
     }
 
+    /// Returns whether it reads the column at a position of the table at the bottom.
+    pub fn reads(&self, column: usize) -> bool {
+        self.layers.last().is_some_and(|layer| layer.read.contains(&column))
+    }
+
     /// Returns what it shows of some rows of the table at the bottom.
     pub fn show(&self, rows: RecordBatch) -> PlanResult<RecordBatch> {
         let shown = self.layers.iter().rev().try_fold(rows, |rows, layer| layer.show(&rows));

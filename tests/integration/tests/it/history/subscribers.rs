@@ -70,6 +70,30 @@ async fn a_cursor_of_a_view_holds_until_the_view_shows_something_else() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_stream_of_a_view_follows_its_columns_through_renames() {
+    let lake = Lake::keyed().await;
+    let node: &Node = &lake.node;
+    run(node, "CREATE TABLE r (gone TEXT, secret TEXT, shown TEXT, n INT)").await;
+    run(node, "CREATE VIEW v AS SELECT n, shown FROM r WHERE 0 < n").await;
+    run(node, "INSERT INTO r VALUES ('g', 's', 'a', 1), ('g', 's', 'b', 2), ('g', 's', 'c', 0)")
+        .await;
+    let (within, _) = drain(node, "v", FeedCursor::default()).await.remove(1);
+    run(node, "ALTER TABLE r DROP gone; ALTER TABLE r RENAME shown TO other").await;
+    run(node, "ALTER TABLE r RENAME secret TO shown; INSERT INTO r VALUES ('s', 'd', 3)").await;
+    let inserts = |after| ChangeFeed::new("v", Some(after)).with_filter("shown <> 'a'");
+    for after in [within, FeedCursor::default()] {
+        let changes = drain_feed(node, inserts(after)).await;
+        let mut changes = without_cursors(&changes);
+        changes.retain(|it| it.starts_with("insert"));
+        assert_eq!(changes, ["insert,2,b", "insert,3,d"], "after {after}");
+    }
+    run(node, "ALTER TABLE r ADD late INT; CREATE VIEW w AS SELECT late FROM r").await;
+    let mut feed = ChangeFeed::new("w", Some(FeedCursor::default()));
+    let refused = node.next_changes(&mut feed).await.expect_err("the column is newer");
+    assert_eq!(refused.kind(), ErrorKind::Precondition, "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cursors_of_a_release_continue() {
     let lake = Lake::keyed().await;
     let node: &Node = &lake.node;
