@@ -107,8 +107,8 @@ impl QueryEngine {
         Ok(FeedSelection { compiled, _stop: stop })
     }
 
-    /// Returns the changes that a selection's view shows. If it has a filter, a last column says
-    /// which of them that keeps.
+    /// Returns the changes that a selection's view shows. If it has a filter, a last boolean
+    /// column marks the rows to keep.
     ///
     /// # Errors
     /// If a condition fails on a row, or takes longer than a statement may.

@@ -106,8 +106,8 @@ impl Selection {
         Ok(Self { table: changes.dataset.key(), earlier, view, filter, columns })
     }
 
-    /// Returns the changes that the view shows. With a filter, a last column says which of them it
-    /// keeps; a cursor counts the others too.
+    /// Returns the changes that the view shows. With a filter, a last boolean column marks the
+    /// rows to keep; a cursor counts the others too.
     pub fn apply(&self, mut changes: RecordBatch) -> PlanResult<RecordBatch> {
         if let Some(earlier) = &self.earlier {
             changes = earlier.adapt(&changes)?;

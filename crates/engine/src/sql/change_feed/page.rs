@@ -27,7 +27,7 @@ pub(super) const BATCH_BYTES: u64 = 1024 * 1024;
 #[derive(Debug)]
 pub(super) struct Selection {
     pub(super) compiled: Arc<FeedSelection>,
-    /// Whether its results end with a column that says which rows are kept.
+    /// Whether its results end with a boolean column that marks the rows to keep.
     pub(super) has_filter: bool,
 }
 

@@ -25,7 +25,7 @@ use crate::sql::stream::QueryStream;
 const KEPT_BYTES_MAX: u64 = 2 * READ_AHEAD_BYTES;
 /// The pause after a read, which bounds a table's queries per second.
 const PAUSE: Duration = Duration::from_millis(2);
-/// How long the task goes on without a call of a subscriber.
+/// How long the task keeps running after the last call of a subscriber.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -130,12 +130,12 @@ impl Tail {
         drop(self.recent.subscribe().wait_for(|it| index < it.end()).await);
     }
 
-    /// Drops its rows. Who has yet to receive them reads them again.
+    /// Drops its rows. A subscriber that still needs them runs its own query.
     pub(super) fn clear(&self) {
         self.recent.send_modify(|recent| *recent = Recent::empty(recent.end()));
     }
 
-    /// Ends it: every subscriber is behind.
+    /// Marks it as closed, so that no subscriber waits for it.
     pub(super) fn close(&self) {
         self.recent.send_replace(Recent::empty(LogIndex::MAX));
     }
