@@ -145,8 +145,8 @@ pub use {
     alluvium_query::Error as QueryError,
     alluvium_query::vector,
     alluvium_query::{
-        CHANGE_COLUMN, CHANGE_INDEX_COLUMN, Distribution, FeedCursor, JobReport, QueryReport,
-        Timings,
+        CHANGE_COLUMN, CHANGE_INDEX_COLUMN, ConsumerCursor, Distribution, FeedCursor,
+        InvalidCursor, JobReport, QueryReport, Timings,
     },
     alluvium_query::{
         Class, Control, Copy, CopyColumns, CopyFormat, CopyRows, CopyTable, CursorInfo, Described,
@@ -182,6 +182,7 @@ pub use {
     prometheus_client,
     runtime::ollama::Ollama,
     sql::branches::{BranchDiff, MergeConflict, TableDiff},
+    sql::change_feed::consumer::{ConsumerChanges, ConsumerFeed, TABLE_COLUMN},
     sql::change_feed::{CURSOR_COLUMN, ChangeFeed, Changes},
     sql::execute::Executed,
     sql::held::Hold,

@@ -6,8 +6,8 @@
 
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::{
-    Command, DatasetKey, Definition, IndexChange, KeepChange, LogIndex, Maintenance, Rights, Role,
-    Step, UserName,
+    Command, ConsumerAction, ConsumerChange, DatasetKey, Definition, IndexChange, KeepChange,
+    LogIndex, Maintenance, Rights, Role, Step, StreamChange, UserName,
 };
 
 use crate::error::Error;
@@ -82,6 +82,7 @@ impl Identity {
             | Maintenance::CreateTag { .. }
             | Maintenance::DropTag { .. }
             | Maintenance::EnforceRetention { .. }
+            | Maintenance::SweepHeads
             | Maintenance::PauseJob { .. } => self.check_role(Role::Admin),
         }
     }
@@ -131,7 +132,13 @@ impl Identity {
                     Step::Define(Definition::EnforceKeysByDefault(_) | Definition::SetDialect(_)) => self.check_role(Role::Admin),
                     // During an upgrade, a delete by key has this condition.
                     Step::Define(Definition::ExpectTable { dataset, .. }) => self.check_writer(*dataset),
+                    Step::Stream(dataset, StreamChange::Append(_)) => self.check_writer(*dataset),
+                    Step::Stream(_, StreamChange::Disable | StreamChange::Expire) => self.check_role(Role::Admin),
+                    // The transaction has checked whose consumer it is.
+                    Step::Consumer(_, ConsumerChange::Alter(_, ConsumerAction::Advance { .. })) => Ok(()),
                     Step::Create(_)
+                    | Step::Stream(..)
+                    | Step::Consumer(..)
                     | Step::CreateWith(_)
                     | Step::CreateIndex(..)
                     | Step::Catalog(_)

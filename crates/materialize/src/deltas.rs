@@ -6,12 +6,14 @@
 use std::sync::Arc;
 
 use alluvium_rows::{decode_body, rows_part, to_arrow, with_index};
+use alluvium_state_machine::View;
+use alluvium_state_machine::catalog::{self, DeltaPositions};
 use alluvium_state_machine::record::{DeltaEntry, DeltaRecord};
-use alluvium_types::{Entry, LogIndex, RowSource, Schema};
-use arrow::array::{RecordBatch, UInt64Array};
+use alluvium_types::{DatasetKey, Entry, LogIndex, POSITION_COLUMN, RowSource, Schema};
+use arrow::array::{Int64Array, RecordBatch, UInt64Array};
 use arrow::datatypes::SchemaRef;
 
-use crate::{Error, LogSource};
+use crate::{Error, LogError, LogSource};
 
 /// Returns the rows of a delta, one batch an entry, under the schema it was appended with and the hidden
 /// index column behind.
@@ -37,6 +39,36 @@ pub fn read_delta(
         return Err(Error::EntryDiffers { index: visible_at });
     }
     Ok(batches)
+}
+
+/// As [`read_delta`], and gives events their positions, which the log does not have.
+///
+/// # Errors
+/// As [`read_delta`]; [`LogError::Purged`] if only a data file has the positions by now.
+pub fn read_table_delta(
+    log: &dyn LogSource,
+    view: &dyn View,
+    table: DatasetKey,
+    delta: &DeltaRecord,
+    visible_at: LogIndex,
+    schema: &Schema,
+) -> Result<Vec<RecordBatch>, Error> {
+    let batches = read_delta(log, delta, visible_at, schema)?;
+    let Some(place) = schema.fields.iter().position(|it| it.name == POSITION_COLUMN) else {
+        return Ok(batches);
+    };
+    let mut next = match catalog::delta_positions(view, table, visible_at)? {
+        DeltaPositions::From(first) => first..,
+        DeltaPositions::InRows => return Ok(batches),
+        DeltaPositions::Expired => return Err(Error::Log(LogError::Purged { index: visible_at })),
+    };
+    let numbered = batches.into_iter().map(|batch| {
+        let (schema, mut columns, rows) = batch.into_parts();
+        columns[place] = Arc::new(Int64Array::from_iter_values(next.by_ref().take(rows)));
+        RecordBatch::try_new(schema, columns)
+            .map_err(|source| Error::Entry { index: visible_at, source: source.into() })
+    });
+    numbered.collect()
 }
 
 fn read_entry(

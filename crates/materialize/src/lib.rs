@@ -45,7 +45,7 @@ pub use delta_lake::{
     delete_delta_lake, delta_lake_versions, is_delta_lake_writable, is_manifest_of,
     verify_delta_lake, write_delta_lake,
 };
-pub use deltas::read_delta;
+pub use deltas::{read_delta, read_table_delta};
 pub use error::{Error, LogError, Sums};
 pub use keys::{KeyBounds, count_keys, has_key_before, key_stats, scan_file};
 pub use projection::HiddenRows;

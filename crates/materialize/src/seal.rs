@@ -8,7 +8,7 @@ use alluvium_state_machine::record::{DeltaRecord, FileContent, FileRecord};
 use alluvium_types::{AttestOutcome, LogIndex};
 
 use crate::context::{FileContext, yield_now};
-use crate::deltas::read_delta;
+use crate::deltas::{read_delta, read_table_delta};
 use crate::error::{Error, Sums};
 use crate::publish::{Output, hashes};
 
@@ -45,17 +45,23 @@ pub async fn seal(context: &FileContext, plan: &FileRecord) -> Result<AttestOutc
     let schema_of = |version| catalog::schema(view, dataset, version, at.max(plan.folded_to));
     let schema = schema_of(plan.schema_version)?;
     let mut output = Output::new(context, plan, &schema)?;
-    let mut written = Sums::default();
+    let (mut written, is_load) =
+        (Sums::default(), matches!(plan.content, FileContent::Load { .. }));
     for (visible_at, delta) in deltas {
         let own = schema_of(delta.schema_version)?;
-        let batches = read_delta(context.log.as_ref(), &delta, visible_at, &own)?;
+        let batches = match is_load {
+            true => read_delta(context.log.as_ref(), &delta, visible_at, &own)?,
+            false => {
+                read_table_delta(context.log.as_ref(), view, dataset, &delta, visible_at, &own)?
+            }
+        };
         for batch in &batches {
             let rows = adapt(batch, &own, &schema)?;
             written.add(&hashes(plan, &rows)?);
             output.write(&rows)?;
         }
         // A seal of small writes runs to its end: it is what the others yield to.
-        if matches!(plan.content, FileContent::Load { .. }) {
+        if is_load {
             yield_now().await;
         }
     }

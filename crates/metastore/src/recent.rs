@@ -53,6 +53,8 @@ pub(crate) fn is_kept(table: Table) -> bool {
             | Table::BranchNamespace
             | Table::Index
             | Table::InheritedIndex
+            | Table::StreamTable
+            | Table::StreamCounters
     )
 }
 

@@ -42,6 +42,7 @@ mod exec;
 // Joins that spill, and their runtime filters.
 mod join;
 
+pub use alluvium_relations::changes::consumer::{ConsumerCursor, InvalidCursor};
 pub use alluvium_relations::changes::cursor::{CursorFault, FeedCursor, FeedIdentity};
 pub use alluvium_relations::changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
 pub use alluvium_relations::identity::table_reference;
@@ -65,6 +66,7 @@ pub use alluvium_semantics::error::{Error, PredicateFault, SharedError};
 pub use alluvium_semantics::mode::{Distribution, SqlMode, TextStyle};
 pub use alluvium_semantics::vector;
 pub use alluvium_sql::UNSIZED_NUMERIC;
+pub use alluvium_sql::parser::ddl::StreamSettings;
 pub use alluvium_sql::parser::ddl::{AccessStatement, Password};
 pub use alluvium_sql::parser::session::{
     Control, Copy, CopyColumns, CopyFormat, CopyRows, CopyTable, Discard, Modes,

@@ -7,6 +7,9 @@
 // Nearest neighbors, full-text and hybrid search.
 pub mod search;
 
+// The heads of streams.
+pub mod streams;
+
 // The change feed of a table or view.
 pub mod changes;
 

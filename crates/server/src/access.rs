@@ -175,6 +175,7 @@ pub const TABLE: &[Line] = &[
     line("POST /backups", ADMIN),
     line("GET /branches/{name}/diff", GLOBAL_READER),
     line("GET /catalog/datasets/by-name/{name}/changes", READER),
+    line("GET /consumers/{name}/changes", READER),
     line("POST /catalog/datasets/by-name/{name}/erase", ADMIN),
     line("POST /catalog/datasets/by-name/{name}/erase/preview", ADMIN),
     line("GET /erasures/{erasure}", ADMIN),

@@ -1,8 +1,8 @@
-//! The change feed of a table, for gRPC and for server-sent events.
+//! The change feed of a table or a consumer, for gRPC and for server-sent events.
 //!
 //! It reads only when the client takes the next message, so a stalled client stalls nothing else.
 
-use alluvium_engine::{ChangeFeed, Changes, FeedCursor, Node};
+use alluvium_engine::{ChangeFeed, ConsumerCursor, ConsumerFeed, FeedCursor, Node};
 use alluvium_proto::v1;
 use alluvium_types::{ErrorKind, Role};
 use arrow::array::RecordBatch;
@@ -29,11 +29,20 @@ struct Follower {
     /// The request's headers, with its credentials.
     headers: HeaderMap,
     node: Node,
-    table: String,
-    filter: Option<String>,
-    /// The cursor of the last message.
-    cursor: Option<FeedCursor>,
-    feed: ChangeFeed,
+    /// With the cursor of the last message.
+    request: v1::FollowChangesRequest,
+    feed: Feed,
+}
+
+enum Feed {
+    Table(ChangeFeed),
+    Consumer(ConsumerFeed),
+}
+
+/// The next message of either kind of feed.
+pub(crate) struct Changes {
+    pub(crate) cursor: String,
+    pub(crate) rows: Option<RecordBatch>,
 }
 
 const NEEDS: Needs = Needs::On(Role::Reader);
@@ -45,11 +54,9 @@ impl Feeds {
         headers: HeaderMap,
         request: v1::FollowChangesRequest,
     ) -> Result<BoxStream<'static, Result<Changes, Status>>, Status> {
-        let v1::FollowChangesRequest { name: table, cursor, filter } = request;
-        let cursor = cursor.as_deref().map(parse_cursor).transpose()?;
+        let feed = open(&request)?;
         let (gate, node) = (self.gate.clone(), self.gate.admit(NEEDS, &headers).await?);
-        let feed = open(&table, cursor, filter.as_deref());
-        let mut follower = Follower { gate, headers, node, table, filter, cursor, feed };
+        let mut follower = Follower { gate, headers, node, request, feed };
         let first = follower.next().await?;
         let rest = stream::try_unfold(follower, async |mut follower| {
             Ok(Some((follower.next().await?, follower)))
@@ -63,20 +70,45 @@ impl Follower {
     /// Authenticates again after each read, so that no change after a revocation is sent.
     async fn next(&mut self) -> Result<Changes, Status> {
         loop {
-            let changes = self.node.next_changes(&mut self.feed).await;
+            let changes = match &mut self.feed {
+                Feed::Table(feed) => {
+                    let next = self.node.next_changes(feed).await;
+                    next.map(|it| Changes { cursor: it.cursor.to_string(), rows: it.rows })
+                }
+                Feed::Consumer(feed) => {
+                    let next = self.node.next_consumer_changes(feed).await;
+                    next.map(|it| Changes { cursor: it.cursor.to_string(), rows: it.rows })
+                }
+            };
             let changes = changes.map_err(|error| engine_status(&self.node, &error))?;
             let node = self.gate.admit(NEEDS, &self.headers).await?;
             if node.who() == self.node.who() {
-                self.cursor = Some(changes.cursor);
+                self.request.cursor = Some(changes.cursor.clone());
                 return Ok(changes);
             }
-            (self.node, self.feed) = (node, open(&self.table, self.cursor, self.filter.as_deref()));
+            if matches!(self.feed, Feed::Consumer(_)) {
+                // Its cursor is before a write of which the client may have a part.
+                let message = "the privileges of the user have changed; reconnect".to_owned();
+                return Err(status(ErrorKind::Unavailable, message, None));
+            }
+            (self.node, self.feed) = (node, open(&self.request)?);
         }
     }
 }
 
-fn open(table: &str, cursor: Option<FeedCursor>, filter: Option<&str>) -> ChangeFeed {
-    filter.into_iter().fold(ChangeFeed::new(table, cursor), ChangeFeed::with_filter)
+fn open(request: &v1::FollowChangesRequest) -> Result<Feed, Status> {
+    let v1::FollowChangesRequest { name, cursor, filter, consumer } = request;
+    let invalid = |message: String| status(ErrorKind::InvalidArgument, message, None);
+    let Some(consumer) = consumer else {
+        let feed = ChangeFeed::new(name, cursor.as_deref().map(parse_cursor).transpose()?);
+        return Ok(Feed::Table(filter.iter().fold(feed, ChangeFeed::with_filter)));
+    };
+    if filter.is_some() || !name.is_empty() {
+        return Err(invalid("the feed of a consumer takes no table and no filter".to_owned()));
+    }
+    let cursor = cursor.as_deref().map(str::parse::<ConsumerCursor>).transpose();
+    let cursor = cursor.map_err(|error| invalid(error.to_string()))?;
+    Ok(Feed::Consumer(ConsumerFeed::new(consumer, cursor)))
 }
 
 fn parse_cursor(text: &str) -> Result<FeedCursor, Status> {
@@ -102,11 +134,7 @@ pub(crate) fn message(
     changes: Result<Changes, Status>,
     is_filtered: bool,
 ) -> Result<v1::ChangeBatch, Status> {
-    let Changes { cursor, rows, .. } = changes?;
+    let Changes { cursor, rows } = changes?;
     let arrow_stream = rows.map(|rows| encode(&rows, Format::ArrowStream)).transpose()?;
-    Ok(v1::ChangeBatch {
-        cursor: cursor.to_string(),
-        arrow_stream: arrow_stream.unwrap_or_default(),
-        is_filtered,
-    })
+    Ok(v1::ChangeBatch { cursor, arrow_stream: arrow_stream.unwrap_or_default(), is_filtered })
 }

@@ -19,6 +19,8 @@ pub struct Table {
     pub schema: SchemaRef,
     /// For each column.
     pub types: Vec<SqlType>,
+    /// The place of a column that is read only by its name, and not by `*`.
+    pub hidden: Option<usize>,
     /// The columns of the primary key.
     pub key: Vec<String>,
     /// Whether two scans in one query return the same rows.

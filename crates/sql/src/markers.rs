@@ -14,6 +14,8 @@ pub const SEARCH_BREADTH: &str = "search_breadth";
 pub const CYCLE: &str = "search_cycle";
 /// `(row).*` is the field of this name.
 pub const ALL_FIELDS: &str = "*";
+/// A table with this alias has all its columns in `*`, also a hidden one.
+pub const ALL_COLUMNS: &str = "_alluvium_all";
 /// `VARIADIC x` is an argument of this name.
 pub const VARIADIC: &str = "variadic";
 /// `THEN DO NOTHING` in a `MERGE` assigns or inserts the column of this name.

@@ -32,7 +32,7 @@ impl Tables {
         let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
         self.0.push(name.to_owned());
         let (id, types) = (self.0.len() - 1, columns.into_iter().map(|it| it.1).collect());
-        Table { id, schema, types, key: vec!["id".to_owned()], is_repeatable: true }
+        Table { id, schema, types, hidden: None, key: vec!["id".to_owned()], is_repeatable: true }
     }
 }
 

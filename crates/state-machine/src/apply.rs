@@ -16,6 +16,7 @@ mod clone;
 mod compact;
 mod connector;
 mod constraints;
+mod consumers;
 mod define;
 mod definition_change;
 mod dependencies;
@@ -46,6 +47,7 @@ mod seal;
 mod sequences;
 mod session;
 mod stage;
+mod streams;
 mod swept;
 mod tombstone;
 mod transaction;
@@ -57,9 +59,9 @@ mod views;
 
 use alluvium_stdx::plant;
 use alluvium_types::{
-    AttestIn, CatalogChange, Command, CommandKind, DatasetKey, DropView, Envelope, ErasureChange,
-    Error, KeyedWrite, LogIndex, OpenSessionOf, Outcome, PutView, PutViewOver, RegisterWith,
-    Rejection, Response, RowWrite, Tombstone, TombstoneSource, codec, limits,
+    AttestIn, CatalogChange, Command, CommandKind, DatasetKey, DefinitionFault, DropView, Envelope,
+    ErasureChange, Error, KeyedWrite, LogIndex, OpenSessionOf, Outcome, PutView, PutViewOver,
+    RegisterWith, Rejection, Response, RowWrite, Tombstone, TombstoneSource, codec, limits,
 };
 use bytes::Bytes;
 
@@ -216,10 +218,14 @@ fn check_actor(envelope: &Envelope) -> Result<(), Rejection> {
     Err(Rejection::illegal(envelope.command.kind(), &error))
 }
 
-/// Says whether a predicate was resolved before the dataset last changed, or a view checked before what it is over did:
-/// nobody was answered yet, because the proposer does it anew under the same number.
+/// Returns whether the proposer has resolved a predicate, checked a view or chosen versions in a state
+/// that has changed since. It does so again under the same sequence number.
 fn is_stale(entry: &EntryRef<'_>, response: &Response) -> bool {
-    if matches!(&response.outcome, Outcome::Rejected(Rejection::BaseChanged { .. })) {
+    if let Outcome::Rejected(
+        Rejection::BaseChanged { .. }
+        | Rejection::Definition(DefinitionFault::HeadMoved { is_numbered: true, .. }),
+    ) = &response.outcome
+    {
         return true;
     }
     let is_predicate = matches!(
@@ -251,6 +257,7 @@ fn execute(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, ViewE
 fn run(draft: &mut Draft<'_>, before: &dyn View, entry: &EntryRef<'_>) -> Result<Outcome, Stop> {
     check_expected(draft, entry)?;
     let outcome = dispatch(draft, entry)?;
+    streams::finish(draft)?;
     let Envelope { command, expected_index, .. } = entry.envelope;
     let is_conditional = expected_index.is_some() || !matches!(command, Command::Evolve(_));
     definition_change::finish(draft, before, is_conditional)?;

@@ -23,6 +23,7 @@ mod clones;
 mod clustering;
 mod conflicts;
 mod constraints;
+mod consumers;
 mod current;
 mod definition_history;
 mod definitions;
@@ -45,6 +46,7 @@ mod results;
 mod schema_history;
 mod search;
 mod storage;
+mod streams;
 
 pub use changes::{TableChange, changes, page_end, tombstone_page};
 pub use clones::{
@@ -58,6 +60,7 @@ pub use constraints::{
     constraints, find_constraints, generated_columns, is_retired, optional_columns, references_to,
     sequence, sequence_named, sequence_users, sequences,
 };
+pub use consumers::{ConsumerLag, consumer, consumer_lag, consumers, holding_consumer};
 pub use current::{current_files, deltas, deltas_beside, files_from, first_delta, tombstone_sizes};
 pub(crate) use definition_history::FormerDefinition;
 pub use definition_history::{DatasetDefinition, RowRule, definition, may_be_rewrite};
@@ -103,6 +106,10 @@ pub use search::{
     tables_with_index, trials, tuning, usable_indexes,
 };
 pub use storage::{blob, blobs, files_hash, is_pinned, kept, leaving, locations, rescue};
+pub use streams::{
+    DeltaPositions, delta_positions, position_column, retired_heads, stream_counters, stream_head,
+    stream_rules, stream_table,
+};
 
 /// Returns the state machine's time in milliseconds; zero before the first command.
 ///

@@ -96,7 +96,9 @@ fn is_value_of(table: Table, value: &[u8]) -> bool {
         Table::Clock | Table::SessionCount => is_record::<u64>(table, value),
         Table::Session => is_record::<SessionRecord>(table, value),
         Table::SessionResult => is_record::<ResultRecord>(table, value),
-        Table::SessionByActivity | Table::Planned | Table::PausedJob => value.is_empty(),
+        Table::SessionByActivity | Table::Planned | Table::PausedJob | Table::RetiredHeads => {
+            value.is_empty()
+        }
         Table::Upload => is_record::<UploadRecord>(table, value),
         Table::UploadPart => is_record::<UploadPartRecord>(table, value),
         Table::Name | Table::BranchName => is_record::<NameRecord>(table, value),
@@ -157,6 +159,11 @@ fn is_value_of(table: Table, value: &[u8]) -> bool {
         Table::Erasure => is_record::<crate::record::ErasureRecord>(table, value),
         Table::Rewritten | Table::BackupLocation => is_record::<u64>(table, value),
         Table::ErasurePart | Table::ErasureQueue => true,
+        Table::StreamTable => is_record::<crate::record::StreamTableRecord>(table, value),
+        Table::StreamCounters => is_record::<crate::record::StreamCounters>(table, value),
+        Table::StreamHead => is_record::<crate::record::StreamHead>(table, value),
+        Table::FirstPosition => is_record::<i64>(table, value),
+        Table::Consumer => is_record::<crate::record::ConsumerRecord>(table, value),
         Table::Tag => is_record::<crate::record::TagRecord>(table, value),
         Table::Lance => is_record::<LanceRecord>(table, value),
     }

@@ -18,6 +18,7 @@ mod follow;
 mod lineage;
 mod locks;
 mod search;
+mod streams;
 
 pub use clones::{BaseRecord, BranchNamespace, BranchRecord, CloneRecord, TrashRecord};
 pub use clustering::{Layout, Slice};
@@ -30,6 +31,9 @@ pub use follow::{FollowPhase, FollowRecord, SchemaConnectorRecord};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
 pub use locks::{LockHolder, RecentLocks};
 pub use search::{IndexRecord, ProfileRecord, TrialRecord, TuningRecord};
+pub use streams::{
+    ConsumerRecord, StreamCounters, StreamHead, StreamMode, StreamRules, StreamTableRecord,
+};
 
 /// The keys that a recent entry changed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -172,11 +172,23 @@ pub enum Table {
     ComputedColumn = 77,
     /// The index from which every conversion is recorded: one key. Latest only.
     RecordedSince = 78,
+    /// [`crate::record::StreamTableRecord`] by dataset; absent without positions. Latest only.
+    StreamTable = 79,
+    /// [`crate::record::StreamCounters`] by dataset; absent without events. Latest only.
+    StreamCounters = 80,
+    /// [`crate::record::StreamHead`] by the id of its table's rules and its hash. Latest only.
+    StreamHead = 81,
+    /// The position of the first event of a delta, `i64`, by the key of the delta. Versioned.
+    FirstPosition = 82,
+    /// The ids under which heads remain to be deleted. Latest only; empty values.
+    RetiredHeads = 83,
+    /// [`crate::record::ConsumerRecord`] by name. Latest only.
+    Consumer = 84,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 78] = [
+    pub const ALL: [Self; 84] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -255,6 +267,12 @@ impl Table {
         Self::Dependency,
         Self::ComputedColumn,
         Self::RecordedSince,
+        Self::StreamTable,
+        Self::StreamCounters,
+        Self::StreamHead,
+        Self::FirstPosition,
+        Self::RetiredHeads,
+        Self::Consumer,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -273,8 +291,11 @@ impl Table {
     /// index.
     #[must_use]
     pub fn is_versioned(self) -> bool {
-        use Table::{BranchName, Dataset, Delta, File, Name, Schema, Tombstone};
-        matches!(self, Name | Dataset | Schema | Delta | File | Tombstone | BranchName)
+        use Table::{BranchName, Dataset, Delta, File, FirstPosition, Name, Schema, Tombstone};
+        matches!(
+            self,
+            Name | Dataset | Schema | Delta | File | Tombstone | BranchName | FirstPosition
+        )
     }
 }
 

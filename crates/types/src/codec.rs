@@ -277,8 +277,12 @@ impl EntryKind {
 
 /// Returns the first format that has a command.
 pub(crate) fn version_of(command: &Command) -> u16 {
+    let of_names = if spaces::in_command(command) { IDENTITY_FORMAT } else { 1 };
+    version_of_parts(command).max(of_names)
+}
+
+fn version_of_parts(command: &Command) -> u16 {
     match command {
-        _ if spaces::in_command(command) => IDENTITY_FORMAT,
         Command::Maintenance(change) => version_of_maintenance(change),
         Command::Stage(stage) if UPLOAD_PARTS_MAX <= stage.part => 8,
         Command::Register(register) => version_of_register(register),
@@ -323,7 +327,8 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         Command::Erasure(change) => change.format(),
         Command::Keep(Keep { change: KeepChange::Detach, .. }) => CLONE_FORMAT,
         Command::Keyed(crate::KeyedWrite {
-            write: crate::RowWrite::TombstoneOfKey { .. }, ..
+            write: crate::RowWrite::TombstoneOfKey { .. } | crate::RowWrite::Events(..),
+            ..
         }) => DEPENDENCY_FORMAT,
         Command::Keyed(keyed) => version_of(&keyed.write.command()).max(KEYED_FORMAT),
         Command::Transaction(transaction) => {
@@ -353,6 +358,7 @@ fn version_of_maintenance(change: &Maintenance) -> u16 {
         | Maintenance::Allocate(_)
         | Maintenance::Lock(_)
         | Maintenance::StageFile { .. } => IDENTITY_FORMAT,
+        Maintenance::SweepHeads => DEPENDENCY_FORMAT,
     }
 }
 
@@ -369,7 +375,9 @@ fn version_of_step(step: &Step) -> u16 {
                     | crate::ColumnChange::MaybeComputed(_),
                 ),
             ..
-        }) => DEPENDENCY_FORMAT,
+        })
+        | Step::Stream(..)
+        | Step::Consumer(..) => DEPENDENCY_FORMAT,
         Step::Define(Definition::Sequence(_, change)) => change.format(),
         Step::Define(definition)
             if definition.stored_sql().is_some_and(needs_dependency_format) =>

@@ -190,6 +190,23 @@ pub enum DefinitionFault {
         "table {0:?} would come under the grants on schema {1:?}, which may not be the schema that it was in; revoke them first"
     )]
     OtherSchema(String, String),
+    #[error("stream table {0:?} {1}")]
+    StreamTable(String, String),
+    #[error("table {0:?} is a stream table: its events cannot be updated, deleted or rewritten")]
+    Immutable(String),
+    #[error("table {0:?} is a stream table, which cannot be written on a branch")]
+    FrozenOnBranch(String),
+    /// What apply knows of a [`Self::WrongVersion`]. The proposer adds the rest.
+    #[error("the version of an event does not follow the head of its stream")]
+    HeadMoved { stream: u128, head: Option<i64>, is_numbered: bool },
+    #[error("{0}")]
+    WrongVersion(Box<crate::WrongVersion>),
+    #[error("consumer {0:?} already exists")]
+    ConsumerExists(String),
+    #[error("consumer {0:?} does not exist")]
+    ConsumerNotFound(String),
+    #[error("could not advance consumer {0:?}: it is no longer at the FROM position")]
+    ConsumerMoved(String),
 }
 
 impl DefinitionFault {
@@ -200,15 +217,24 @@ impl DefinitionFault {
             Self::SchemaExists(_)
             | Self::SchemaShadows(..)
             | Self::ConstraintExists(..)
-            | Self::RelationExists(_) => ErrorKind::Conflict,
-            Self::SchemaNotFound(_) | Self::ConstraintNotFound(..) | Self::SequenceNotFound(_) => {
-                ErrorKind::NotFound
-            }
-            Self::SchemaName(_) | Self::SequenceRange(..) => ErrorKind::InvalidArgument,
+            | Self::RelationExists(_)
+            | Self::HeadMoved { .. }
+            | Self::WrongVersion(_)
+            | Self::ConsumerExists(_) => ErrorKind::Conflict,
+            Self::SchemaNotFound(_)
+            | Self::ConstraintNotFound(..)
+            | Self::SequenceNotFound(_)
+            | Self::ConsumerNotFound(_) => ErrorKind::NotFound,
+            Self::SchemaName(_)
+            | Self::SequenceRange(..)
+            | Self::StreamTable(..)
+            | Self::Immutable(_)
+            | Self::FrozenOnBranch(_) => ErrorKind::InvalidArgument,
             Self::SchemaNotEmpty(..)
             | Self::Depended(..)
             | Self::LockHeld
             | Self::LocksExpired
+            | Self::ConsumerMoved(_)
             | Self::OtherSchema(..) => ErrorKind::Precondition,
         }
     }

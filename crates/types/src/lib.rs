@@ -17,6 +17,7 @@ pub mod codec;
 mod command;
 mod connector;
 mod constraint;
+mod consumer;
 mod definition;
 mod dialect;
 mod erasure;
@@ -42,6 +43,7 @@ mod schema;
 mod script;
 mod sequence;
 mod stored_text;
+mod stream;
 mod text_format;
 mod ttl;
 mod type_text;
@@ -62,6 +64,7 @@ pub use connector::{
     Connector, ConnectorChange, ConnectorFault, PasswordRef, Progress, SourceShape,
 };
 pub use constraint::{ColumnChange, Constraint, ConstraintKind, ForeignKey, Reshape};
+pub use consumer::{ConsumerAction, ConsumerChange, ConsumerPosition};
 pub use definition::{
     Definition, DefinitionFault, NamespaceChange, Property, QueryView, TEMPORARY_SCHEMA,
     ViewSource, is_schema_name,
@@ -102,6 +105,7 @@ pub use sequence::{
     Allocation, Generated, SequenceChange, SequenceDefault, SequenceId, SequenceOptions,
     SequencePosition,
 };
+pub use stream::{POSITION_COLUMN, RunSource, StreamChange, StreamHeads, VersionRun, WrongVersion};
 pub use text_format::TextFormat;
 pub use ttl::Ttl;
 pub use type_text::TYPE_TEXTS;

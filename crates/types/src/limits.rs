@@ -69,6 +69,16 @@ pub const QUEUED_TRIALS_MAX: usize = 64;
 pub const PROFILES_MAX: usize = 256;
 /// Connectors of a cluster.
 pub const CONNECTORS_MAX: usize = 256;
+/// Streams that one write appends to: apply moves their heads in one batch.
+pub const STREAMS_PER_WRITE_MAX: usize = 1_048_576;
+/// Heads of dropped stream tables that one entry deletes.
+pub const HEADS_SWEPT_MAX: usize = 8_192;
+/// Consumers of a cluster.
+pub const CONSUMERS_MAX: usize = 1_024;
+/// Tables of a consumer.
+pub const CONSUMER_TABLES_MAX: usize = 64;
+/// The longest hold of a consumer: ten years of twelve months of 31 days.
+pub const CONSUMER_HOLD_MS_MAX: u64 = 10 * 12 * 31 * 24 * 60 * 60 * 1_000;
 /// Keys of one erasure.
 pub const ERASURE_KEYS_MAX: u32 = 4_096;
 /// Log indexes whose rows one rewrite of a seal removes.

@@ -119,6 +119,8 @@ pub enum Maintenance {
     Allocate(crate::Allocation),
     /// Takes, renews or releases advisory locks.
     Lock(crate::AdvisoryLocks),
+    /// Deletes some heads of tables that are no stream tables any more. It needs entry format 15.
+    SweepHeads,
 }
 
 /// The arguments of [`Maintenance::PlanFile`].
@@ -184,6 +186,7 @@ impl Maintenance {
             | Self::Profile(_)
             | Self::Allocate(_)
             | Self::Lock(_)
+            | Self::SweepHeads
             | Self::CreateTag { .. }
             | Self::Reserve { table: Reservation::New { .. }, .. }
             | Self::DropTag { .. } => None,

@@ -272,6 +272,7 @@ impl Lake {
             name: name.to_owned(),
             cursor: Some(cursor.to_owned()),
             filter: None,
+            consumer: None,
         };
         let mut client = self.client.clone();
         let call = async move {

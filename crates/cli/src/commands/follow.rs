@@ -62,6 +62,7 @@ async fn remote(
             name: table.to_owned(),
             cursor: from.map(|it| it.to_string()),
             filter: filter.map(str::to_owned),
+            consumer: None,
         };
         let open = || async {
             let opened = connection.call(request.clone(), LakeClient::follow_changes).await;

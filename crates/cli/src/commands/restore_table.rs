@@ -69,7 +69,10 @@ async fn restore(
     let load = async {
         let source = Backend::Embedded(node.clone());
         let v1::Dataset { columns, key_columns, .. } = source.dataset(table, None).await?;
-        let rows = source.sql(&format!("SELECT * FROM \"{table}\""), ReadPoint::default()).await?;
+        // `*` would leave out the positions of events.
+        let names = columns.iter().map(|it| format!("\"{}\"", it.name.replace('"', "\"\"")));
+        let query = format!("SELECT {} FROM \"{table}\"", Vec::from_iter(names).join(", "));
+        let rows = source.sql(&query, ReadPoint::default()).await?;
         let into = v1::LoadTarget {
             caller: Some(caller_to(&caller(settings, Condition::default()))),
             name: new_name.to_owned(),

@@ -27,6 +27,7 @@ mod restores;
 mod rewrite;
 mod scope;
 mod stored_rows;
+mod streams;
 mod targets;
 mod unrecorded;
 mod unrecorded_merges;
@@ -92,9 +93,26 @@ impl Eraser {
         if let Some(first) = self.proposer.replay(caller, Operation::Erase).await? {
             return self.receipt(first.index).await;
         }
+        let mut parts = self.with_streams(name, keys).await?;
+        let (last, mut caller) = (parts.pop().expect("there is at least one"), caller.clone());
+        for part in parts {
+            // A retry erases these again, so only the last one needs the sequence number.
+            self.begin_part(&Caller { session: None, ..caller.clone() }, name, &part).await?;
+            caller.expected_index = None;
+        }
+        let id = self.begin_part(&caller, name, &last).await?;
+        self.receipt(id).await.map_err(Error::after_an_entry)
+    }
+
+    async fn begin_part(
+        &self,
+        caller: &Caller,
+        name: &str,
+        keys: &TombstoneKeys,
+    ) -> Result<LogIndex, Error> {
         let mut attempts = 1;
-        let id = loop {
-            let Plan { command, request, .. } = self.stable_plan(name, &keys).await?;
+        loop {
+            let Plan { command, request, .. } = self.stable_plan(name, keys).await?;
             match self.proposer.propose(caller, command, request.keys.as_bytes()).await {
                 // A session would repeat its first response, and a precondition is the caller's.
                 Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
@@ -104,10 +122,9 @@ impl Eraser {
                 {
                     attempts += 1;
                 }
-                proposed => break proposed?.index,
+                proposed => return Ok(proposed?.index),
             }
-        };
-        self.receipt(id).await.map_err(Error::after_an_entry)
+        }
     }
 
     /// Returns the tables that an erasure would cover, by name.
@@ -117,9 +134,26 @@ impl Eraser {
         keys: TombstoneKeys,
     ) -> Result<Vec<ErasedTable>, Error> {
         self.proposer.who.check_role(Role::Admin)?;
+        let mut all: Vec<ErasedTable> = Vec::new();
+        for part in self.with_streams(name, keys).await? {
+            let found = self.preview_part(name, &part).await?;
+            let is_first = all.is_empty();
+            for (sum, own) in all.iter_mut().zip(&found) {
+                (sum.rows, sum.versions) = (sum.rows + own.rows, sum.versions + own.versions);
+            }
+            all.extend(found.into_iter().filter(|_| is_first));
+        }
+        Ok(all)
+    }
+
+    async fn preview_part(
+        &self,
+        name: &str,
+        keys: &TombstoneKeys,
+    ) -> Result<Vec<ErasedTable>, Error> {
         let count = || async {
             let _lease = self.inventory.leases.take(self.cx.applied());
-            let (plan, mut found) = (Box::pin(self.plan(name, &keys)).await?, Vec::new());
+            let (plan, mut found) = (Box::pin(self.plan(name, keys)).await?, Vec::new());
             self.inventory.await_all_files(self.cx.applied(), false).await?;
             for table in plan.tables.iter().filter(|it| !it.record.schema_version.is_provisional())
             {

@@ -34,6 +34,8 @@ pub enum AlarmKind {
     BackupOverdue,
     /// A TLS certificate expires soon, or has expired.
     CertificateExpiring,
+    /// A consumer is behind by more than half of its hold, or has lost history.
+    ConsumerLagging,
 }
 
 impl AlarmKind {
@@ -50,6 +52,7 @@ impl AlarmKind {
         Self::LowDisk,
         Self::BackupOverdue,
         Self::CertificateExpiring,
+        Self::ConsumerLagging,
         Self::FormatMismatch,
         Self::RequestPanicked,
     ];
@@ -70,6 +73,7 @@ impl AlarmKind {
             Self::RequestPanicked => "request_panicked",
             Self::BucketUnreachable => "bucket_unreachable",
             Self::BackupOverdue => "backup_overdue",
+            Self::ConsumerLagging => "consumer_lagging",
             Self::CertificateExpiring => "certificate_expiring",
         }
     }

@@ -22,6 +22,7 @@ use crate::runtime::tasks::RequestPanics;
 
 mod alarm;
 mod checks;
+mod consumers;
 pub(crate) mod members;
 pub(crate) mod probes;
 mod report;
@@ -56,8 +57,14 @@ impl HealthChecker {
     }
 
     pub(crate) fn raised_here(&self) -> Vec<Alarm> {
-        [self.membership_alarms(), self.local_alarms(), self.connector_alarms(), self.peer_alarms()]
-            .concat()
+        [
+            self.membership_alarms(),
+            self.local_alarms(),
+            self.connector_alarms(),
+            self.consumer_alarms(),
+            self.peer_alarms(),
+        ]
+        .concat()
     }
 
     /// Returns the alarms that no other member can derive by itself.

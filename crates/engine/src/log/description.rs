@@ -99,6 +99,7 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
         | Step::Unchanged { .. }
         | Step::AllUnchanged(_)
         | Step::Define(_)
+        | Step::Consumer(..)
         | Step::Report(_) => None,
         Step::Create(register) | Step::CreateWith(RegisterWith { register, .. }) => {
             Some(register.name.to_string())
@@ -115,6 +116,7 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
         Step::Drop(drop) => known(drop.dataset),
         Step::Upsert(upsert) => known(upsert.dataset),
         Step::CreateIndex(dataset, _)
+        | Step::Stream(dataset, _)
         | Step::Truncate(dataset)
         | Step::CopyOnWrite(dataset)
         | Step::RemoveFiles(dataset, _)
@@ -256,6 +258,7 @@ fn maintenance(command: &Maintenance) -> String {
         Maintenance::Allocate(asked) => {
             format!("allocate {} of sequence {}", counted(asked.count, "value"), asked.sequence.0)
         }
+        Maintenance::SweepHeads => "delete heads of former stream tables".to_owned(),
         Maintenance::Lock(held) => {
             format!("hold {}", counted(held.locks.len() as u64, "advisory lock"))
         }
@@ -351,6 +354,8 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
             format!("require {} unchanged since index {changed_at}", name_of(*dataset))
         }
         Step::Reshape(step) => definitions::reshape(step, name_of),
+        Step::Stream(dataset, change) => definitions::stream(&name_of(*dataset), change),
+        Step::Consumer(name, change) => definitions::consumer(name, change),
         Step::LockRows(locks) => format!("lock rows of {}", name_of(locks.keys.dataset)),
         Step::AllUnchanged(tables) => format!("require {} tables unchanged", tables.len()),
         Step::Create(register) => format!("register {}", register.name),

@@ -1,4 +1,5 @@
-//! The `expire` job: enforces the retention of each table, and purges dropped tables.
+//! The `expire` job: enforces the retention of each table, and purges dropped tables with the heads
+//! of their streams.
 
 use std::time::Duration;
 
@@ -31,6 +32,11 @@ impl Periodic for ExpireJob {
         trash.retain(|(_, record)| record.purge_at_ms <= now_ms);
         for (dataset, record) in trash.into_iter().take(ENTRIES_PER_RUN) {
             purge(scheduler, dataset, record.dropped_at).await?;
+        }
+        for _ in 0..ENTRIES_PER_RUN {
+            if catalog::retired_heads(scheduler.cx.view())?.is_some() {
+                scheduler.propose_job(Command::Maintenance(Maintenance::SweepHeads)).await?;
+            }
         }
         let mut due = catalog::policies(scheduler.cx.view())?;
         due.retain(|(_, record)| record.needs_mark(now_ms) || record.due_floor(now_ms).is_some());

@@ -11,6 +11,7 @@ use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::node::Node;
 use crate::sql::branches::BranchDiff;
+use crate::sql::change_feed::consumer::{ConsumerChanges, ConsumerFeed};
 use crate::sql::change_feed::{ChangeFeed, Changes, Subscriber};
 
 impl Node {
@@ -73,9 +74,26 @@ impl Node {
     /// If the table does not exist or the client may no longer read it; of the kind `OutOfRange` if
     /// the cursor is below the retention floor. After any error, the feed is still at its cursor.
     pub async fn next_changes(&self, feed: &mut ChangeFeed) -> Result<Changes, Error> {
+        Box::pin(self.subscriber().next_changes(feed)).await
+    }
+
+    /// Returns the next changes of a consumer: its snapshot, if that is still to come, and then the
+    /// changes of all its tables in log order. It waits and can be cancelled as
+    /// [`Self::next_changes`].
+    ///
+    /// # Errors
+    /// If the consumer does not exist, or the client may not read all its tables; of the kind
+    /// `OutOfRange` if history that it needs has expired.
+    pub async fn next_consumer_changes(
+        &self,
+        feed: &mut ConsumerFeed,
+    ) -> Result<ConsumerChanges, Error> {
+        Box::pin(self.subscriber().next_of_consumer(feed)).await
+    }
+
+    fn subscriber(&self) -> Box<Subscriber> {
         let (parts, feeds) = (Arc::clone(&self.parts), Arc::clone(&self.parts.feeds));
         let system = Self { parts, proposer: self.proposer.as_system(), session: None }.executor();
-        let subscriber = Box::new(Subscriber { feeds, client: self.executor(), system });
-        Box::pin(subscriber.next_changes(feed)).await
+        Box::new(Subscriber { feeds, client: self.executor(), system })
     }
 }

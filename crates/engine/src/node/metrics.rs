@@ -121,7 +121,27 @@ impl Node {
         let help = "Failed bucket requests made by this node";
         registry.register("bucket_failures", help, counted(|health| health.failures));
         self.measure_health(registry);
+        self.measure_consumers(registry);
         measure_jobs(registry, &self.replica().runner.reports());
+    }
+
+    fn measure_consumers(&self, registry: &mut Registry) {
+        let [seconds, entries]: [Family<[(&'static str, String); 1], Gauge>; 2] =
+            Default::default();
+        let (rights, gauge) =
+            (&self.proposer.who.rights, |it| i64::try_from(it).unwrap_or(i64::MAX));
+        for (name, consumer, lag) in self.health_checker().consumer_lags() {
+            if consumer.tables.iter().all(|it| rights.on_dataset(*it, alluvium_types::Role::Reader))
+            {
+                let label = [("consumer", name)];
+                seconds.get_or_create(&label).set(gauge(lag.age_ms / 1_000));
+                entries.get_or_create(&label).set(gauge(lag.entries));
+            }
+        }
+        let help = "Age of the oldest change that a consumer has not processed";
+        registry.register_with_unit("consumer_lag", help, Unit::Seconds, seconds);
+        let help = "Log entries from a consumer's position to the last change of its tables";
+        registry.register("consumer_lag_entries", help, entries);
     }
 
     fn measure_health(&self, registry: &mut Registry) {

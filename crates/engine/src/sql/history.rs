@@ -66,6 +66,7 @@ impl SqlExecutor {
             // The names in `columns` may be those of other columns now.
             return Err(STALE);
         }
+        target.check_mutable(self.cx.view())?;
         let arrow = alluvium_rows::to_arrow(&target.schema);
         let then = catalog::definition(self.cx.view(), schema.0, *at)?;
         if then.is_some_and(|then| then.schema.has_key_of(&target.schema)) {

@@ -66,7 +66,11 @@ impl SqlExecutor {
             Err(error) if error.kind() == ErrorKind::Unavailable => return Err(error),
             Err(_) => return Ok(None),
         };
-        let schema = &target.schema;
+        let mut schema = std::borrow::Cow::Borrowed(&target.schema);
+        if let Some((place, _)) = catalog::position_column(self.cx.view(), dataset, &schema)? {
+            schema.to_mut().fields.remove(place);
+        }
+        let schema = schema.as_ref();
         let Some((rows, given)) = table_rows(insert, schema, &self.mode()?) else {
             return Ok(None);
         };

@@ -103,6 +103,7 @@ async fn delete_expired(executor: &SqlExecutor, dataset: DatasetKey) -> Result<O
     let is_wanted = |at| Ok(statement(cx.view(), dataset, at, now_ms)?.as_ref() == Some(&sql));
     let mut request = Request::new(executor, &caller, &sql, &|_| Ok(()));
     request.is_wanted = Some(&is_wanted);
+    request.is_expiry = true;
     let executed = request.execute().await?;
     Ok((0 < executed.count || is_wanted(executed.index)?).then_some(executed.count))
 }

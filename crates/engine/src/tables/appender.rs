@@ -28,6 +28,7 @@ use crate::tables::write::read_set::ReadSet;
 use crate::tables::write::row_check::{Checked, RowCheck};
 use crate::tables::write::table_write::TableWrite;
 
+mod events;
 pub(crate) mod loader;
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
@@ -56,6 +57,8 @@ pub struct Appender {
     keeps_keys: bool,
     /// What defaults are evaluated with, once a retry may have other rows because of them.
     varying: Option<Box<Pending>>,
+    /// Set for a stream table.
+    events: Option<Box<events::Events>>,
 }
 
 impl Appender {
@@ -160,8 +163,16 @@ impl Appender {
         if self.is_repeat() {
             return Ok(());
         }
-        let mut slices = self.row_check()?.batches(rows, self.rows());
+        let mut check = self.row_check()?;
+        if let Some(events) = &mut self.events {
+            events.unnumbered.iter_mut().for_each(|all| all.push(rows.clone()));
+            check = check.numbered_by(|| events.numbering.clone());
+        }
+        let mut slices = check.batches(rows, self.rows());
         while let Some(rows) = slices.try_next().await? {
+            if self.is_numbered() {
+                self.vary();
+            }
             // Of the rows alone: a slice of a large batch holds all of its buffers, but sends few.
             self.count_bytes(slice_bytes(&rows))?;
             let table = self.table.as_mut().expect("it was found");
@@ -171,6 +182,7 @@ impl Appender {
             self.waiting.push(rows);
             if !self.upsert && self.waiting_bytes > PART_BYTES {
                 self.waiting_bytes = 0;
+                self.events.iter_mut().for_each(|it| it.unnumbered = None);
                 Box::pin(table.stage(&self.tables, std::mem::take(&mut self.waiting), true))
                     .await?;
             }
@@ -218,7 +230,8 @@ impl Appender {
         let (tables, caller) = (self.tables.clone(), self.caller.clone());
         let committed = match self.is_repeat() {
             true => Err(sequence_conflict(&caller)),
-            false => self.commit_rows(may_be_combined).await,
+            false if self.can_renumber() => Box::pin(self.commit_numbered(may_be_combined)).await,
+            false => self.commit_rows(&mut ReadSet::default(), may_be_combined).await,
         };
         match committed {
             Err(error @ Error::Rejected(Rejection::SequenceConflict { .. })) if is_varying => {
@@ -228,12 +241,16 @@ impl Appender {
         }
     }
 
-    async fn commit_rows(mut self, may_be_combined: bool) -> Result<LogIndex, Error> {
+    async fn commit_rows(
+        &mut self,
+        reads: &mut ReadSet,
+        may_be_combined: bool,
+    ) -> Result<LogIndex, Error> {
         let count = self.rows();
         if self.upsert && is_awake("upsert-in-two-batches") {
             Box::pin(self.upsert_first_row()).await?;
         }
-        let (mut reads, mut activity) = (ReadSet::default(), Activity::named("(an append)"));
+        let mut activity = Activity::named("(an append)");
         let mut write = WriteSet { may_be_combined, ..self.take_table()?.into() };
         reads.add_expected(&self.caller, write.tables[0].dataset());
         let committed = match count {
@@ -241,7 +258,7 @@ impl Appender {
                 Err(Error::Rejected(Rejection::Keyless))
             }
             0 => Err(Error::Rejected(Rejection::NoRows)),
-            _ => self.tables.commit(&self.caller, &mut write, &mut reads, &mut activity).await,
+            _ => self.tables.commit(&self.caller, &mut write, reads, &mut activity).await,
         };
         if committed.is_err() {
             Box::pin(write.tables[0].confirm(&self.tables)).await?;
@@ -280,8 +297,11 @@ impl Appender {
     pub(crate) async fn target(&mut self) -> Result<&Target, Error> {
         if self.table.is_none() {
             let mut table = TableWrite::find(&self.tables, &self.caller, &self.name).await?;
-            let is_enforced =
-                !self.upsert && table.target.is_key_enforced(self.tables.cx.view())?;
+            let is_enforced = !self.upsert && table.target.looks_up_keys(self.tables.cx.view())?;
+            if self.upsert {
+                table.target.check_mutable(self.tables.cx.view())?;
+            }
+            self.events = table.streams(&self.tables)?.map(|_| Box::default());
             (table.is_upsert, table.new_keys) = (self.upsert, is_enforced.then(KeyList::default));
             self.table = Some(table);
         }
@@ -291,6 +311,7 @@ impl Appender {
     /// Takes the write of all rows. The table must have been found.
     fn take_table(&mut self) -> Result<TableWrite, Error> {
         let mut table = self.table.take().expect("the table was found");
+        table.events.is_numbered = self.is_numbered();
         if let Some(rows) = std::mem::take(&mut self.waiting).joined()? {
             table.push(rows);
         }
@@ -352,6 +373,7 @@ impl Tables {
             checked_bytes_max: u64::MAX,
             keeps_keys: false,
             varying: None,
+            events: None,
         }
     }
 }

@@ -21,7 +21,7 @@ impl Tables {
         });
         let is_needed = !keyed.unchanged.is_empty()
             || !keyed.shares.is_empty()
-            || matches!(keyed.write, RowWrite::TombstoneOfKey { .. });
+            || matches!(keyed.write, RowWrite::TombstoneOfKey { .. } | RowWrite::Events(..));
         match is_needed || (!keyed.written.is_empty() && self.proposer.can_write_by_key()?) {
             true => Ok(Command::Keyed(keyed)),
             false => Ok(keyed.write.command()),

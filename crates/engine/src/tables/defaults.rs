@@ -11,7 +11,7 @@ use alluvium_types::Schema;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::{concat_batches, interleave};
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema as ArrowSchema};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 
@@ -137,7 +137,7 @@ impl Completion {
         for (nth, field) in table.fields().iter().enumerate() {
             let Some((_, own)) = values.iter().find(|it| it.0 == *field.name()) else { continue };
             self.rounding.check(field.name(), own)?;
-            let (own, nth) = (assigned(own, field, &self.mode)?, nth.min(fields.len()));
+            let (own, nth) = (assigned(own, field, &self.mode)?, place_for(&fields, &table, nth));
             fields.insert(nth, loose(field, &own));
             columns.insert(nth, own);
         }
@@ -148,6 +148,13 @@ impl Completion {
         let rows = RecordBatch::try_new_with_options(Arc::new(schema), columns, &options);
         Ok(Some(rows.map_err(alluvium_rows::Error::from)?))
     }
+}
+
+/// Returns where the `nth` column of a table belongs among some of its others.
+pub(super) fn place_for(present: &[FieldRef], table: &ArrowSchema, nth: usize) -> usize {
+    let is_earlier =
+        |it: &&FieldRef| table.fields()[..nth].iter().any(|own| own.name() == it.name());
+    present.iter().filter(is_earlier).count()
 }
 
 /// Returns the given values of a column, with the next default in each row of a mask.

@@ -8,11 +8,11 @@ use alluvium_state_machine::{View, catalog};
 use alluvium_types::Schema;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::compute::concat_batches;
-use arrow::datatypes::Field;
+use arrow::datatypes::{Field, SchemaRef};
 
 use super::ddl::Tables;
 use super::declared_types::fit;
-use super::defaults::{SLICE_BYTES, assigned, fixed_width, value_bytes};
+use super::defaults::{SLICE_BYTES, assigned, fixed_width, place_for, value_bytes};
 use super::rounding::RoundingCheck;
 use crate::error::Error;
 use crate::log::targets::Target;
@@ -26,6 +26,8 @@ pub(super) struct Generator {
     /// Each has its position and its field.
     columns: Vec<(usize, Field, Arc<Formula>)>,
     rounding: RoundingCheck,
+    /// All columns of the table; `None` without generated ones.
+    table: Option<SchemaRef>,
 }
 
 impl Tables {
@@ -45,13 +47,14 @@ impl Tables {
         if all.is_empty() {
             return Ok(Generator::default());
         }
-        for (nth, field) in alluvium_rows::to_arrow(schema).fields().iter().enumerate() {
+        let table = alluvium_rows::to_arrow(schema);
+        for (nth, field) in table.fields().iter().enumerate() {
             if let Some(own) = all.iter().find(|it| it.generated_column() == Some(field.name())) {
                 let field = field.as_ref().clone().with_nullable(true);
                 columns.push((nth, field, self.query.formula(own, schema, declared_types)?));
             }
         }
-        Ok(Generator { columns, rounding: self.rounding_check(view, target)? })
+        Ok(Generator { columns, rounding: self.rounding_check(view, target)?, table: Some(table) })
     }
 }
 
@@ -96,6 +99,7 @@ impl Generator {
     ) -> Result<(RecordBatch, u64), Error> {
         let (mut fields, mut columns, mut bytes) =
             (rows.schema_ref().fields().to_vec(), rows.columns().to_vec(), 0);
+        let table = self.table.as_ref().expect("it has generated columns");
         for (nth, field, formula) in &self.columns {
             let inputs =
                 inputs(rows, formula.inputs()).map_err(|error| error.moved_by(first_row))?;
@@ -104,7 +108,7 @@ impl Generator {
             let values = assigned(&values, field, formula.mode())?;
             bytes += value_bytes(&values);
             let given = fields.iter().position(|it| it.name() == field.name());
-            let start = given.unwrap_or(fields.len().min(*nth));
+            let start = given.unwrap_or_else(|| place_for(&fields, table, *nth));
             let replaced = start..start + usize::from(given.is_some());
             fields.splice(
                 replaced.clone(),
@@ -120,7 +124,10 @@ impl Generator {
 }
 
 /// Returns some columns of the rows, as the table will store them.
-fn inputs(rows: &RecordBatch, wanted: &Schema) -> Result<RecordBatch, alluvium_rows::Error> {
+pub(super) fn inputs(
+    rows: &RecordBatch,
+    wanted: &Schema,
+) -> Result<RecordBatch, alluvium_rows::Error> {
     let places = wanted.fields.iter().filter_map(|it| rows.schema_ref().index_of(&it.name).ok());
     let own = rows.project(&Vec::from_iter(places))?;
     if wanted.fields.is_empty() { Ok(own) } else { alluvium_rows::conform(&own, wanted) }

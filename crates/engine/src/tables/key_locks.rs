@@ -13,6 +13,8 @@ const LOCKS: u16 = 1_024;
 pub(crate) struct KeyLocks {
     pub(crate) tables: Locks,
     pub(crate) keys: Locks,
+    /// For appends that choose their versions. They hold no other.
+    pub(crate) streams: Locks,
 }
 
 #[derive(Debug)]

@@ -49,6 +49,8 @@ pub(crate) struct Upload {
     /// Whether the owner's sequence number has its result. That has consumed the parts, so they are
     /// only counted.
     pub(crate) is_replay: bool,
+    /// Whether no file may be written of its parts before the commit.
+    pub(crate) stays_in_log: bool,
     parts: u32,
     content: Box<Xxh3>,
     /// What an abort must name, while one is allowed.
@@ -90,6 +92,7 @@ impl Upload {
             id: UploadId(id),
             owner: caller.clone(),
             is_replay: false,
+            stays_in_log: false,
             parts: 0,
             content: Box::default(),
             begun: None,
@@ -100,6 +103,13 @@ impl Upload {
             backoff: (0, 0),
             active_ns: 0,
         }
+    }
+
+    /// Begins a second upload of the same write, which a retry repeats if it repeats this one.
+    pub(crate) fn companion(&self, tables: &Tables) -> Self {
+        let mut upload = Self::new(tables, &self.owner);
+        (upload.id, upload.is_replay) = (UploadId(!self.id.0), self.is_replay);
+        upload
     }
 
     /// Returns the upload whose [`Self::hold`] requests priority on a table.
@@ -167,6 +177,7 @@ impl Upload {
         self.content.update(body);
         if let (StageContent::Rows { schema_version, rows }, false) = (content, self.is_replay) {
             let may_begin = self.unstaged.is_none()
+                && !self.stays_in_log
                 && self.unsealed.0 == 0
                 && self.backoff.1 <= part
                 && self.inventory.writes_by_reference.load(Ordering::Relaxed);
@@ -211,6 +222,9 @@ impl Upload {
         dataset: DatasetKey,
         file_bytes: u64,
     ) -> Result<(), Error> {
+        if self.stays_in_log {
+            return Ok(());
+        }
         if file_bytes == 0 && self.unstaged.is_some() {
             Box::pin(self.flush()).await?;
         }

@@ -1694,6 +1694,10 @@ pub struct FollowChangesRequest {
     /// A SQL condition on the inserted or deleted row. Other kinds of change are always sent.
     #[prost(string, optional, tag = "3")]
     pub filter: ::core::option::Option<::prost::alloc::string::String>,
+    /// The consumer to follow, in place of a name and a filter. Without a cursor, it starts at the
+    /// consumer's position. Rows also have \_table, and a \_cursor only at the end of a write.
+    #[prost(string, optional, tag = "4")]
+    pub consumer: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeBatch {

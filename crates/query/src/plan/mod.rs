@@ -127,7 +127,8 @@ impl Planner {
             .chain(object_functions(scope))
             .chain(effect_functions(scope))
             .chain(settings(scope))
-            .chain([alluvium_relations::changes::log_index(scope)]);
+            .chain([alluvium_relations::changes::log_index(scope)])
+            .chain([alluvium_relations::streams::stream_head(scope)]);
         for function in functions {
             state.register_udf(Arc::new(function)).map_err(Error::setup)?;
         }

@@ -19,7 +19,7 @@ impl Planner {
         within: (&Arc<QueryScope>, usize),
     ) -> Result<Change, Error> {
         let mut definition = self.create(create, likes, within).await?;
-        let Some(TableClauses { settings, bucket, layout, has_rows }) = clauses else {
+        let Some(TableClauses { settings, bucket, stream, layout, has_rows }) = clauses else {
             return Ok(definition.into_change());
         };
         if bucket.is_some() && is_temporary(&definition.table.name) {
@@ -29,6 +29,12 @@ impl Planner {
         for clause in layout {
             check_permanent(&definition.table.name)?;
             definition.properties.push(layout::resolve(clause, &definition.table.schema)?);
+        }
+        if stream.is_on == Some(true) || stream.is_start_free == Some(true) {
+            if definition.rows.is_some() {
+                return Err(unsupported("CREATE TABLE AS for a stream table, which needs a key,"));
+            }
+            definition.then.push(DdlAction::Stream(definition.table.name.clone(), stream));
         }
         if has_rows {
             return Ok(definition.into_change());

@@ -52,10 +52,10 @@ impl Like {
         let (view, has) = (scope.sources.view.as_ref(), |option| self.included.contains(option));
         let old = catalog::properties(view, &Object::Dataset(self.source.key()))?;
         let (mut fields, table) = (new.table.schema.fields().to_vec(), new.table.name.clone());
-        fields.splice(
-            self.position..self.position,
-            alluvium_rows::to_arrow(&self.source.schema).fields().to_vec(),
-        );
+        let mut copied = alluvium_rows::to_arrow(&self.source.schema).fields().to_vec();
+        let hidden = self.source.hidden_column(&scope.sources.view)?;
+        hidden.into_iter().for_each(|place| drop(copied.remove(place)));
+        fields.splice(self.position..self.position, copied);
         new.table.schema = Arc::new(Schema::new(fields));
         let own = &mut new.properties;
         own.extend(

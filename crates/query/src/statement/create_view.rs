@@ -150,7 +150,11 @@ impl Planner {
         let missing = || Err(table_not_found(&named.name, scope.at, scope)?);
         let found = found.map_or_else(missing, Ok)?;
         let base = found.arrow();
-        let columns = columns_of(select.projection, &relation.name().name, &base)?;
+        let hidden = match &found {
+            TableOrView::Dataset(table) => table.hidden_column(&scope.sources.view)?,
+            TableOrView::View(_) => None,
+        };
+        let columns = columns_of(select.projection, &relation.name().name, &base, hidden)?;
         let filter = select.selection.map(|mut filter| {
             filter.walk_all(&mut Unqualified { table });
             if let TableOrView::Dataset(table) = &found {
@@ -206,6 +210,7 @@ fn columns_of(
     projection: Vec<SelectItem>,
     table: &str,
     base: &SchemaRef,
+    hidden: Option<usize>,
 ) -> Result<Vec<ViewColumn>, Error> {
     let column = |name: &Ident, shown: &str| {
         if base.index_of(&name.value).is_err() {
@@ -221,7 +226,8 @@ fn columns_of(
         #[expect(clippy::wildcard_enum_match_arm, reason = "a view shows columns alone")]
         match item {
             SelectItem::Wildcard(_) => {
-                let all = base.fields().iter().map(|field| {
+                let shown = base.fields().iter().enumerate().filter(|it| Some(it.0) != hidden);
+                let all = shown.map(|(_, field)| {
                     let (name, source) = (field.name().clone(), field.name().clone());
                     ViewColumn { name, source, redaction: None }
                 });

@@ -7,9 +7,10 @@ use alluvium_relations::name_lookup::{TableOrView, object, query_view};
 use alluvium_relations::schemas;
 use alluvium_relations::sequences;
 use alluvium_scan::scope::QueryScope;
+use alluvium_scan::snapshot::DatasetAt;
 use alluvium_scan::sql::Statement;
 use alluvium_semantics::error::{Error, invalid, unsupported};
-use alluvium_sql::parser::ddl::{Commented, ObjectKind, ParsedDdl, Truncate};
+use alluvium_sql::parser::ddl::{Commented, ObjectKind, ParsedDdl, StreamSettings, Truncate};
 use alluvium_sql::syntax::{MAIN, Relation, normalized};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
@@ -73,6 +74,10 @@ pub enum DdlAction {
     CreateSequence(NewSequence),
     /// Defines an index of a table.
     CreateIndex(String, NewIndex),
+    /// Changes whether a table is a stream table, or where its streams start.
+    Stream(String, StreamSettings),
+    /// Changes the consumer of a name.
+    Consumer(String, alluvium_types::ConsumerChange),
     /// Sends the client a warning.
     Warn(String),
     /// Does nothing, because `IF EXISTS` has found no table or view to drop or evolve.
@@ -198,19 +203,37 @@ impl Planner {
                 ("ALTER SYSTEM", defining(Some(Definition::EnforceKeysByDefault(is_on))))
             }
             ParsedDdl::Layout { name, if_exists, clause } => {
-                match self.dataset(&name.into(), scope) {
-                    Err(Error::TableNotFound { .. }) if if_exists => ("ALTER TABLE", Vec::new()),
-                    table => {
-                        let table = table?;
-                        check_permanent(table.name())?;
-                        let (object, property) =
-                            (Object::Dataset(table.key()), layout::resolve(clause, &table.arrow)?);
-                        ("ALTER TABLE", defining(Some(Definition::SetProperty(object, property))))
-                    }
-                }
+                return self.altering(name, if_exists, scope, |table| {
+                    check_permanent(table.name())?;
+                    let property = layout::resolve(clause, &table.arrow)?;
+                    let object = Object::Dataset(table.key());
+                    Ok(DdlAction::Define(Definition::SetProperty(object, property)))
+                });
+            }
+            ParsedDdl::Stream { name, if_exists, settings } => {
+                let action = |it: DatasetAt| Ok(DdlAction::Stream(it.name().to_owned(), settings));
+                return self.altering(name, if_exists, scope, action);
+            }
+            ParsedDdl::Consumer { name, change } => {
+                return super::consumer::ddl(normalized(&name), change, scope);
             }
         };
         Ok(Ddl { statement, actions })
+    }
+
+    /// Returns an `ALTER TABLE` with one action.
+    fn altering(
+        &self,
+        name: Vec<Ident>,
+        if_exists: bool,
+        scope: &QueryScope,
+        action: impl FnOnce(DatasetAt) -> Result<DdlAction, Error>,
+    ) -> Result<Ddl, Error> {
+        let actions = match self.dataset(&name.into(), scope) {
+            Err(Error::TableNotFound { .. }) if if_exists => Vec::new(),
+            table => vec![action(table?)?],
+        };
+        Ok(Ddl { statement: "ALTER TABLE", actions })
     }
 
     fn truncate(&self, parsed: Truncate, scope: &QueryScope) -> Result<Vec<DdlAction>, Error> {

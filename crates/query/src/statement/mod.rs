@@ -30,6 +30,7 @@ pub(crate) mod checks;
 pub(crate) mod clones;
 mod column_clauses;
 mod constraints;
+mod consumer;
 mod create_as;
 mod create_clauses;
 mod create_like;

@@ -4,7 +4,9 @@ use datafusion::sql::sqlparser::ast::{Expr, Value};
 
 use alluvium_relations::changes::cursor::FeedCursor;
 use alluvium_relations::identity::table_reference;
+use alluvium_rows::INDEX_COLUMN;
 use alluvium_scan::sql::Statement;
+use alluvium_sql::markers::ALL_COLUMNS;
 use alluvium_sql::parser::{Fragment, Literal, compose};
 use alluvium_sql::syntax::{Version, VersionedName, exact, quoted};
 use alluvium_types::{DatasetKey, LogIndex};
@@ -67,9 +69,10 @@ impl Scan {
         self
     }
 
-    /// Returns the query for all columns.
+    /// Returns the query for all columns, also one that `*` leaves out.
     #[must_use]
-    pub fn all(self) -> Statement {
+    pub fn all(mut self) -> Statement {
+        self.source = compose("{} AS {}", [self.source, Fragment::name(ALL_COLUMNS)]);
         self.select(compose("*", []))
     }
 
@@ -77,6 +80,28 @@ impl Scan {
     #[must_use]
     pub fn columns(self, names: &[String]) -> Statement {
         self.select(Fragment::list(names.iter().map(|it| Fragment::name(it))))
+    }
+
+    /// Returns the query for the rows of a table in the order of their commits, but with those of one
+    /// key prefix in key order. It needs `Pending::shows_row_indexes`.
+    #[must_use]
+    pub fn in_stream_order(self, columns: &[String], key: &[String]) -> Statement {
+        let list = |names: &[String]| Fragment::list(names.iter().map(|it| Fragment::name(it)));
+        let (prefix, version) = key.split_at(key.len().saturating_sub(1));
+        let streams = (!prefix.is_empty()).then(|| compose("PARTITION BY {} ", [list(prefix)]));
+        let order = compose(
+            "max({}) OVER ({}ORDER BY {}), {}",
+            [Fragment::name(INDEX_COLUMN), streams.unwrap_or_default(), list(version), list(key)],
+        );
+        let query = compose("SELECT {} FROM {} ORDER BY {}", [list(columns), self.source, order]);
+        query.into_internal_query().into()
+    }
+
+    /// As [`Self::all`], sorted by a column.
+    #[must_use]
+    pub fn sorted_by(self, column: &str) -> Statement {
+        let parts = [self.source, Fragment::name(ALL_COLUMNS), Fragment::name(column)];
+        compose("SELECT * FROM {} AS {} ORDER BY {}", parts).into_internal_query().into()
     }
 
     fn select(self, items: Fragment) -> Statement {

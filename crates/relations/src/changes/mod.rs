@@ -36,6 +36,7 @@ use alluvium_types::{Incarnation, LogIndex};
 use crate::name_lookup::{TableOrView, spelled};
 use crate::view_sources::{Source, argument, of_argument, with_columns};
 
+pub mod consumer;
 pub mod cursor;
 mod deleted;
 mod reader;

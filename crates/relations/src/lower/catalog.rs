@@ -203,8 +203,10 @@ impl<'a> SessionCatalog<'a> {
         let whole = whole_table(&provider);
         let stored = whole.as_ref().unwrap_or(&provider).downcast_ref::<DatasetTable>();
         let super::TableColumns { schema, types } = super::columns_of(&provider, self.state)?;
+        let hidden = stored.map(DatasetTable::hidden_column).transpose()?.flatten();
         let table = Table {
             id,
+            hidden: hidden.and_then(|name| schema.index_of(name).ok()),
             schema,
             types,
             key: stored.map(|it| it.key_columns().to_vec()).unwrap_or_default(),

@@ -15,7 +15,7 @@ use parts::Parts;
 use probe::Probe;
 use runs::Runs;
 
-use alluvium_materialize::read_delta;
+use alluvium_materialize::read_table_delta;
 use alluvium_rows::adapt;
 use alluvium_semantics::error::Error;
 use alluvium_state_machine::record::DeltaRecord;
@@ -212,7 +212,8 @@ impl Lookup<'_> {
             self.allow_blocking()?;
         }
         let schema = self.dataset.schema_version(&self.sources.view, delta.schema_version)?;
-        let batches = read_delta(self.sources.log.as_ref(), delta, index, &schema)?;
+        let (log, view) = (self.sources.log.as_ref(), self.sources.view.as_ref());
+        let batches = read_table_delta(log, view, self.dataset.key(), delta, index, &schema)?;
         Ok((schema, batches))
     }
 

@@ -111,6 +111,11 @@ impl DatasetAt {
         Ok(then.map_or(declared, |it| it.properties.declared_types))
     }
 
+    /// Returns the place of the column that `*` leaves out: the positions of events.
+    pub fn hidden_column(&self, view: &SharedView) -> Result<Option<usize>, Error> {
+        Ok(catalog::position_column(view.as_ref(), self.key(), &self.schema)?.map(|it| it.0))
+    }
+
     /// Returns the dataset's identity.
     pub fn key(&self) -> DatasetKey {
         self.record.dataset

@@ -55,6 +55,9 @@ pub struct Pending {
     pub effects: Option<Arc<dyn Effects>>,
     /// Whether the rows are those of a `COPY`, which may have values for identity columns.
     pub is_copy: bool,
+    /// Whether a table has the log index of each row as its last column. Its rows must be committed,
+    /// and its scan must have no filter.
+    pub shows_row_indexes: bool,
 }
 
 /// The columns of an intermediate result: see [`Pending::bind`].

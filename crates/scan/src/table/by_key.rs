@@ -17,6 +17,7 @@ use futures::future::ready;
 use futures::{FutureExt as _, StreamExt as _, stream};
 
 use alluvium_rows::KeyEncoder;
+use alluvium_state_machine::catalog;
 
 use super::conditions::alternatives;
 use super::probes::{self, Choice, FirstRows};
@@ -71,6 +72,15 @@ impl Scan<'_> {
         }
         // A lookup reads all files and unsealed rows of the snapshot.
         (keys, choice.filter(|_| !changes.loses_files() && !changes.loses_unsealed))
+    }
+
+    /// Returns the key prefixes of the streams to which the scan of a stream table is limited, if it
+    /// is. Every append counts those of its streams among its keys.
+    pub(super) fn streams(&self) -> Option<Vec<Vec<u8>>> {
+        let (table, view) = (self.table, self.scope.sources.view.as_ref());
+        catalog::stream_rules(view, table.key(), &table.schema).ok()??;
+        let (_, prefix) = table.schema.key_columns.split_last()?;
+        probes::values_of(prefix, &alternatives(table, self.indexes, self.filters))
     }
 
     /// Returns the projected rows that the transaction has not deleted, and the probes that found

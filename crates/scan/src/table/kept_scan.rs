@@ -112,6 +112,6 @@ impl KeptScan {
                 batches.push(with_schema(&self.schema, &batch.project(&self.projection)?)?);
             }
         }
-        Ok((self.concat(batches)?, (self.reference, keys)))
+        Ok((self.concat(batches)?, (self.reference, keys.or_else(|| scan.streams()))))
     }
 }

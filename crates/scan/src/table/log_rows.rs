@@ -28,7 +28,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, future, stream};
 use roaring::RoaringBitmap;
 
-use alluvium_materialize::{Error as JobError, LogError, read_delta};
+use alluvium_materialize::{Error as JobError, LogError, read_table_delta};
 use alluvium_rows::vector::batch_rows;
 use alluvium_rows::{INDEX_COLUMN, KeyEncoder, adapt};
 use alluvium_semantics::error::Error;
@@ -341,7 +341,8 @@ impl LogRowReader {
         if let Some(rows) = kept.get(dataset, index) {
             return Ok(rows);
         }
-        let rows = read_delta(self.scope.sources.log.as_ref(), delta, index, own)?;
+        let (log, view) = (self.scope.sources.log.as_ref(), self.scope.sources.view.as_ref());
+        let rows = read_table_delta(log, view, dataset, delta, index, own)?;
         self.entries.add(delta.entries.len());
         self.bytes.add(usize::try_from(delta.bytes).unwrap_or(usize::MAX));
         self.scope.stats.note_bytes(delta.bytes);

@@ -31,6 +31,7 @@ use alluvium_semantics::error::Error;
 use alluvium_state_machine::catalog::{self, FileList};
 use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::Incarnation;
+use alluvium_types::POSITION_COLUMN;
 
 use crate::scope::QueryScope;
 use crate::snapshot::not_hidden::NotHidden;
@@ -89,7 +90,9 @@ impl DatasetTable {
     pub fn new(dataset: DatasetAt, scope: Arc<QueryScope>) -> Self {
         let reference = scope.stats.note_dataset(dataset.key(), dataset.name());
         scope.stats.note_name(dataset.name(), dataset.at, scope.at);
-        let (schema, dataset) = (Arc::clone(&dataset.arrow), Arc::new(dataset));
+        let shows_index = scope.pending.shows_row_indexes;
+        let schema = if shows_index { &dataset.arrow_with_index } else { &dataset.arrow };
+        let (schema, dataset) = (Arc::clone(schema), Arc::new(dataset));
         Self {
             dataset,
             scope,
@@ -169,7 +172,8 @@ impl DatasetTable {
         };
         let fields: Fields = self.schema.fields().iter().map(as_view).collect();
         let schema = Arc::new(Schema::new_with_metadata(fields, self.schema.metadata().clone()));
-        (schema != self.schema).then(|| Self { schema, ..self.clone() })
+        let is_changed = schema != self.schema && !self.scope.pending.shows_row_indexes;
+        is_changed.then(|| Self { schema, ..self.clone() })
     }
 
     fn view_predicate(
@@ -205,6 +209,11 @@ impl DatasetTable {
             columns.push((column, wanted.name().clone()));
         }
         Ok(if is_cast { Arc::new(ProjectionExec::try_new(columns, part)?) } else { part })
+    }
+
+    /// Returns the name of the column that `*` leaves out, if it has one.
+    pub fn hidden_column(&self) -> Result<Option<&'static str>, Error> {
+        Ok(self.dataset.hidden_column(&self.scope.sources.view)?.map(|_| POSITION_COLUMN))
     }
 
     /// Returns the columns that tell its rows apart, if there are any.
@@ -247,7 +256,9 @@ impl DatasetTable {
         let is_pinned = scope.pins.wants(scope.sources.view.as_ref(), dataset.key())?;
         let projected = &projection;
         // A transaction's deletes, and index searches, read keys in the table's own types.
-        let is_plain = self.search.is_none() && scope.pending.of(dataset.key()).is_none();
+        let is_plain = self.search.is_none()
+            && scope.pending.of(dataset.key()).is_none()
+            && !scope.pending.shows_row_indexes;
         let views = Some(&self.schema).filter(|schema| is_plain && **schema != dataset.arrow);
         let scan = FileScan {
             dataset,
@@ -309,7 +320,7 @@ impl DatasetTable {
         // A probe can miss on one node, and all nodes must get the same plan.
         let is_divisible = state.config().get_extension::<shares::Divisible>().is_some();
         let choice = choice.filter(|_| !self.is_uncommitted() && (keys.is_some() || !is_divisible));
-        scope.stats.note_scan(self.reference, keys);
+        scope.stats.note_scan(self.reference, keys.or_else(|| scan.streams()));
         Ok(match choice.filter(Choice::beats_pruning) {
             Some(choice) => by_key::plan(&scan, &choice, state).await.ok(),
             None => None,
@@ -399,7 +410,7 @@ impl DatasetTable {
         filters: &[Expr],
         _limit: Option<usize>,
     ) -> PlanResult<Arc<dyn ExecutionPlan>> {
-        let all = || (0..self.dataset.arrow.fields().len()).collect();
+        let all = || (0..self.schema.fields().len()).collect();
         let projection = projection.cloned().unwrap_or_else(all);
         let schema = DFSchema::try_from(Arc::clone(&self.dataset.arrow_with_index))?;
         let predicate = conjunction(filters.iter().cloned())

@@ -65,7 +65,15 @@ impl Choice {
 
 /// Returns the distinct encoded keys outside which no row satisfies an alternative, if they are few.
 pub(super) fn keys_of(table: &DatasetAt, alternatives: &[Alternative<'_>]) -> Option<Vec<Vec<u8>>> {
-    let (names, mut keys) = (&table.schema.key_columns, BTreeSet::new());
+    values_of(&table.schema.key_columns, alternatives)
+}
+
+/// As [`keys_of`], for the first columns of a key.
+pub(super) fn values_of(
+    names: &[String],
+    alternatives: &[Alternative<'_>],
+) -> Option<Vec<Vec<u8>>> {
+    let mut keys = BTreeSet::new();
     for alternative in alternatives {
         let (own, given) = prefixes(names.iter(), alternative);
         keys.extend(own);
@@ -105,7 +113,7 @@ pub(super) fn choose(
     Some(choice)
 }
 
-/// Returns the index of the key, those of constraints, and then the others.
+/// Returns the index of the key, those of constraints and positions, and then the others.
 pub(super) fn indexes(dataset: &DatasetAt, view: &dyn View) -> Result<Vec<Index>, Error> {
     let (schema, mut lists) = (&dataset.schema, vec![(Vec::new(), false)]);
     for constraint in catalog::constraints(view, dataset.key())? {
@@ -113,6 +121,9 @@ pub(super) fn indexes(dataset: &DatasetAt, view: &dyn View) -> Result<Vec<Index>
             let fields = constraint.columns.iter().map_while(|it| schema.field(it));
             lists.push((fields.collect(), false));
         }
+    }
+    if let Some((place, _)) = catalog::position_column(view, dataset.key(), schema)? {
+        lists.push((vec![&schema.fields[place]], false));
     }
     for index in catalog::usable_indexes(view, dataset.key(), schema)? {
         if *index.method() == IndexMethod::BTree {

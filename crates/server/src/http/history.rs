@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use alluvium_engine::{CURSOR_COLUMN, Changes};
+use alluvium_engine::CURSOR_COLUMN;
 use alluvium_proto::v1;
 use arrow::array::AsArray as _;
 use axum::body::Body;
@@ -16,7 +16,7 @@ use utoipa::ToSchema;
 
 use super::call::{self, Call};
 use super::{HandlerResult, answer};
-use crate::change_feed::encode;
+use crate::change_feed::{Changes, encode};
 use crate::formats::Format;
 
 /// The media type of server-sent events.
@@ -33,10 +33,20 @@ struct Position {
 }
 
 pub(super) async fn changes(call: Call) -> HandlerResult {
+    let name = call.named.clone();
+    follow(call, name, None).await
+}
+
+pub(super) async fn consumer_changes(call: Call) -> HandlerResult {
+    let consumer = Some(call.named.clone());
+    follow(call, String::new(), consumer).await
+}
+
+async fn follow(call: Call, name: String, consumer: Option<String>) -> HandlerResult {
     let Position { cursor, filter } = call.parameters()?;
     // A browser that reconnects repeats the URL of its first request.
     let cursor = call::one(&call.parts.headers, LAST_EVENT_ID)?.map(str::to_owned).or(cursor);
-    let request = v1::FollowChangesRequest { name: call.named, cursor, filter };
+    let request = v1::FollowChangesRequest { name, cursor, filter, consumer };
     let changes = call.feeds.follow(call.parts.headers, request).await?;
     let events = changes.scan(false, |has_failed, changes| {
         let events = changes.and_then(|changes| events_of(&changes));
@@ -56,8 +66,11 @@ fn events_of(changes: &Changes) -> Result<Vec<u8>, Status> {
     };
     let (lines, mut events) = (encode(rows, Format::Ndjson)?, Vec::new());
     let cursors = rows.column_by_name(CURSOR_COLUMN).expect("the feed has it").as_string::<i32>();
-    for (cursor, line) in cursors.iter().flatten().zip(lines.split(|byte| *byte == b'\n')) {
-        events.extend([b"id: ", cursor.as_bytes(), b"\ndata: ", line, b"\n\n"].concat());
+    for (cursor, line) in cursors.iter().zip(lines.split(|byte| *byte == b'\n')) {
+        if let Some(cursor) = cursor {
+            events.extend([b"id: ", cursor.as_bytes(), b"\n"].concat());
+        }
+        events.extend([b"data: ", line, b"\n\n"].concat());
     }
     Ok(events)
 }

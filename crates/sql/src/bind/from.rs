@@ -12,6 +12,7 @@ use super::{Binder, Reading, parts_of};
 use crate::catalog::Table;
 use crate::error::{Result, invalid, refuse, unsupported};
 use crate::expr::SortKey;
+use crate::markers::ALL_COLUMNS;
 use crate::rel::{Op, Rel};
 
 /// Rows, with the names that a query has for their columns.
@@ -70,7 +71,11 @@ impl Binder<'_> {
                     Some(args) => {
                         (self.called(name, &args.args, *with_ordinality, alias.as_ref())?, alias)
                     }
-                    None => (self.table(parts_of(name)?)?, alias),
+                    None => {
+                        let is_whole =
+                            alias.as_ref().is_some_and(|it| it.name.value == ALL_COLUMNS);
+                        (self.table(parts_of(name)?, is_whole)?, alias)
+                    }
                 }
             }
             TableFactor::Function { lateral: _, name, args, with_ordinality, alias } => {
@@ -142,12 +147,18 @@ impl Binder<'_> {
         self.records(function, args, alias.map_or(&[], |it| &it.columns))
     }
 
-    fn table(&mut self, name: Vec<String>) -> Result<Source> {
+    fn table(&mut self, name: Vec<String>, is_whole: bool) -> Result<Source> {
         let mut source = match self.cte(&name)? {
             Some(source) => source,
             None => {
                 let table = self.catalog.table(&name)?;
-                self.scan(&table)
+                let mut source = self.scan(&table);
+                if let Some(place) = table.hidden.filter(|_| !is_whole) {
+                    let id = source.scope.columns[place];
+                    self.columns[id].qualifier.clone_from(&name);
+                    source.scope.hide(place);
+                }
+                source
             }
         };
         if matches!(&name[..], [.., schema, _] if schema == "pg_catalog") {

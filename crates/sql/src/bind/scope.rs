@@ -71,7 +71,7 @@ pub(super) struct Range {
     pub(super) name: Vec<String>,
     pub(super) columns: Vec<ColumnId>,
     pub(super) key: Vec<ColumnId>,
-    /// The `tableoid` of a catalog table, which is not part of its row.
+    /// The `tableoid` of a catalog table or the position of an event, which is not part of its row.
     pub(super) system: Option<ColumnId>,
     /// A column that is NULL where an outer join has no row of it, and true elsewhere.
     pub(super) presence: Option<ColumnId>,
@@ -107,6 +107,13 @@ impl Scope {
         self.columns.extend(&other.columns);
         self.stored.extend(&other.stored);
         self
+    }
+
+    /// Makes a column of its only table one that is read only by its name.
+    pub(super) fn hide(&mut self, place: usize) {
+        self.stored.remove(place);
+        self.tables[0].columns.remove(place);
+        self.tables[0].system = Some(self.columns.remove(place));
     }
 
     /// Returns it without its first table.

@@ -11,6 +11,7 @@ mod layout;
 pub(super) mod maintenance;
 pub(super) mod objects;
 pub(super) mod sequence;
+pub(super) mod streams;
 pub(super) mod table;
 pub(super) mod view;
 
@@ -22,5 +23,6 @@ pub use layout::LayoutClause;
 pub use maintenance::ParsedMaintenance;
 pub use objects::{Commented, ObjectKind, ParsedDdl, Truncate};
 pub use sequence::{ParsedSequence, SequenceClauses};
+pub use streams::{ParsedConsumer, StreamSettings};
 pub use table::{Like, ParsedTable, TableClauses};
 pub use view::{CreateView, ParsedView};

@@ -52,7 +52,8 @@ const MODIFIERS: [&str; 10] = [
     "CONSTRAINT",
     "UNBOUNDED",
 ];
-const OBJECTS: [&str; 12] = [
+const OBJECTS: [&str; 13] = [
+    "CONSUMER",
     "TABLE",
     "VIEW",
     "INDEX",
@@ -161,6 +162,10 @@ pub(super) fn definition(
         ("CREATE" | "DROP", "SCHEMA") => Some(Ddl(objects::schema(words, verb)?)),
         ("CREATE" | "DROP", "TAG") => Some(History(history::tag(words, verb)?)),
         ("CREATE" | "DROP" | "MERGE", "BRANCH") => Some(Catalog(catalog::branch(words, verb)?)),
+        ("CREATE" | "ALTER" | "DROP", "CONSUMER") => {
+            let (name, change) = super::ddl::streams::consumer(words, verb)?;
+            Some(Ddl(super::ddl::ParsedDdl::Consumer { name, change }))
+        }
         ("CREATE", "EXTENSION") => Some(objects::extension(words)?),
         ("ALTER", "SYSTEM") => Some(objects::alter_system(words)?),
         ("ALTER", "TABLE" | "VIEW" | "SEQUENCE" | "SCHEMA") => objects::alter(words)?,

@@ -117,6 +117,8 @@ impl Statement {
                 | ParsedDdl::DropSchemas { .. }
                 | ParsedDdl::Comment { .. }
                 | ParsedDdl::Truncate(_)
+                | ParsedDdl::Stream { .. }
+                | ParsedDdl::Consumer { .. }
                 | ParsedDdl::Sequence(_) => true,
                 ParsedDdl::Rename { kind, to, .. } => {
                     *kind == ObjectKind::Sequence || to.1.is_some()

@@ -125,6 +125,7 @@ fn forget_predecessor(draft: &mut Draft<'_>, name: &UserName) -> Result<(), Stop
             draft.put(Table::QueryView, Key::name(&view), &record)?;
         }
     }
+    super::consumers::forget_owner(draft, name)?;
     Ok(session::close_owned(draft, name)?)
 }
 

@@ -84,6 +84,7 @@ pub(super) fn add_delta(
     let rows = entries.iter().map(|entry| u64::from(entry.rows)).sum();
     let bytes = entries.iter().map(|entry| u64::from(entry.rows_bytes)).sum();
     assert!(rows > 0, "every part of a delta has a row");
+    super::streams::add_delta(draft, record, rows)?;
     let delta = DeltaRecord { schema_version: record.schema_version, rows, bytes, entries };
     draft.put(Table::Delta, Key::delta(dataset, draft.index), &delta)?;
     let mut counters = catalog::counters(draft.view(), dataset)?;

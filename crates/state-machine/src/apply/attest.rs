@@ -112,8 +112,13 @@ fn sealed(
     let deltas = catalog::deltas_in(draft.view(), record.dataset, first, last, LogIndex::MAX)?;
     let rows = deltas.iter().map(|(_, delta)| delta.rows).sum::<u64>();
     assert!(rows == planned.rows_planned, "deltas {first} to {last} have {rows} rows");
+    let has_positions = catalog::stream_table(draft.view(), record.dataset)?.is_some();
     for (index, _) in deltas {
-        draft.delete(Table::Delta, Key::delta(record.dataset, index));
+        let key = Key::delta(record.dataset, index);
+        if has_positions && draft.view().get(Table::FirstPosition, &key)?.is_some() {
+            draft.delete(Table::FirstPosition, key.clone());
+        }
+        draft.delete(Table::Delta, key);
     }
     make_live(draft, record.dataset, planned, attested)
 }

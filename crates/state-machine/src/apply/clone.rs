@@ -64,10 +64,12 @@ pub(super) fn create(
         false => copy_properties_of_format_14(draft, &newest, &to, &own)?,
     }
     // A clone may be meant to keep the rows. The tables of a new branch need the TTL for a merge.
-    if branch.is_none() || *name != newest.name {
+    let starts_branch = branch.is_some() && *name == newest.name;
+    if !starts_branch {
         let layout = Layout { ttl: None, ..catalog::layout(draft.view(), dataset)? };
         properties::put_unless_default(draft, Table::Layout, Key::object(&to), &layout)?;
     }
+    super::streams::copy(draft, source, dataset, &own, starts_branch)?;
     let (name, registered_at_ms, floor) = (name.clone(), draft.now_ms, draft.index);
     let record = DatasetRecord { dataset, name, registered_at_ms, floor, ..then };
     draft.put_dataset(branch, &record)?;
@@ -163,6 +165,7 @@ pub(super) fn preview(
     let dataset = DatasetKey { id: DatasetId::of(name), incarnation: Incarnation::UNMADE };
     let schema = catalog::schema(draft.view(), source, record.schema_version, LogIndex::MAX)?;
     draft.put(Table::Schema, Key::schema(dataset, record.schema_version), &schema)?;
+    super::streams::copy(draft, source, dataset, &schema, false)?;
     draft.put_dataset(None, &DatasetRecord { dataset, name: name.clone(), ..record })
 }
 

@@ -60,7 +60,8 @@ pub(super) fn check_step(draft: &Draft<'_>, before: &dyn View) -> Result<(), Sto
 fn changed_tables(draft: &Draft<'_>) -> BTreeSet<DatasetKey> {
     let objects = PROPERTY_TABLES.into_iter().flat_map(|table| draft.changed_keys(table));
     let of_tables = objects.filter(|key| key.0.starts_with(&Key::of_datasets().0));
-    let reshaped = draft.changed_keys(Table::Schema).filter_map(Key::dataset_of);
+    let reshaped = draft.changed_keys(Table::Schema).chain(draft.changed_keys(Table::StreamTable));
+    let reshaped = reshaped.filter_map(Key::dataset_of);
     of_tables.filter_map(Key::object_dataset).chain(reshaped).collect()
 }
 
@@ -82,6 +83,7 @@ fn check_consistent(
     dataset: DatasetKey,
     new: &DatasetDefinition,
 ) -> Result<(), Stop> {
+    super::streams::check_definition(draft, dataset, new)?;
     let Err(contradiction) = check_parts(draft, new) else { return Ok(()) };
     let origin = match (stored(before, dataset)?, catalog::clone_of(draft.view(), dataset)?) {
         (None, Some(clone)) => catalog::definition(before, clone.source, clone.at)?,

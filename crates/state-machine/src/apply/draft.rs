@@ -14,6 +14,7 @@ use crate::view::{
 use crate::{Key, OnBranch, Table, catalog};
 
 use super::EntryRef;
+use super::streams::Permit;
 
 /// Why a command does not go on.
 #[derive(Debug)]
@@ -49,6 +50,8 @@ pub(super) struct Draft<'a> {
     command: CommandKind,
     /// The reserved datasets that this entry registers.
     pub(super) reserved: Vec<DatasetKey>,
+    /// What its steps may still do to stream tables.
+    pub(super) permits: Vec<(DatasetKey, Permit)>,
 }
 
 /// What a draft came to.
@@ -65,6 +68,7 @@ impl<'a> Draft<'a> {
             overlay,
             effects: Vec::new(),
             reserved: Vec::new(),
+            permits: Vec::new(),
             index: entry.index,
             now_ms,
             actor,
@@ -80,6 +84,7 @@ impl<'a> Draft<'a> {
             overlay,
             effects: Vec::new(),
             reserved: Vec::new(),
+            permits: Vec::new(),
             index: LogIndex(0),
             now_ms: 0,
             actor: "",
@@ -93,6 +98,7 @@ impl<'a> Draft<'a> {
             overlay: Overlay::new(&self.overlay),
             effects: Vec::new(),
             reserved: Vec::new(),
+            permits: Vec::new(),
             ..*self
         }
     }
@@ -250,6 +256,11 @@ impl<'a> Draft<'a> {
             dataset.incarnation = reserved.map_or(Incarnation(self.index.0), |it| it.incarnation);
         }
         dataset
+    }
+
+    /// Returns whether this entry creates a dataset.
+    pub(super) fn creates(&self, dataset: DatasetKey) -> bool {
+        dataset.incarnation.0 == self.index.0 || self.reserved.contains(&dataset)
     }
 
     /// Returns the live dataset that has a name on a branch.

@@ -27,6 +27,7 @@ pub(super) fn droppable(draft: &Draft<'_>, dataset: DatasetKey) -> Result<Datase
     if let Some(name) = InViews::of(draft, &record)?.name() {
         views::check_unneeded(draft, &name)?;
     }
+    super::consumers::check_unfollowed(draft, &record)?;
     if catalog::connector(draft.view(), dataset)?.is_some() {
         // Its replication slot would stay behind, and fill the disk of the source.
         let (table, reason) = (record.name, ConnectorFault::Exists);
@@ -62,6 +63,7 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
     for table in [
         Table::Planned,
         Table::Delta,
+        Table::FirstPosition,
         Table::Tombstone,
         Table::Schema,
         Table::Lineage,
@@ -83,6 +85,7 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
             draft.delete(table, prefix.clone());
         }
     }
+    super::streams::release(draft, dataset)?;
     super::properties::put(draft, &Object::Dataset(dataset), &Properties::default())?;
     if let Some(clone) = catalog::clone_of(draft.view(), dataset)? {
         draft.delete(Table::Family, Key::family(clone.root, dataset));

@@ -13,9 +13,15 @@ use crate::{Key, Table, catalog};
 use super::attest::release_files;
 use super::draft::{Draft, Stop};
 
-/// The versioned tables whose keys begin with a dataset.
-const TABLES: [Table; 5] =
-    [Table::Dataset, Table::Schema, Table::Delta, Table::File, Table::Tombstone];
+/// The versioned tables whose keys begin with a dataset. A first position must outlast its delta.
+const TABLES: [Table; 6] = [
+    Table::Dataset,
+    Table::Schema,
+    Table::Delta,
+    Table::File,
+    Table::Tombstone,
+    Table::FirstPosition,
+];
 const PAGE_KEYS: usize = 1_024;
 
 pub(super) fn apply(draft: &mut Draft<'_>, command: &Expire) -> Result<Outcome, Stop> {
@@ -35,6 +41,14 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Expire) -> Result<Outcome, 
         let table = &record.name;
         return Err(draft.illegal(&format!(
             "tag \"{tag}\" needs table \"{table}\" at index {index}; drop the tag, or expire only up to that index"
+        )));
+    }
+    if let Some((consumer, index)) = catalog::holding_consumer(draft.view(), &record, draft.now_ms)?
+        && index < floor
+    {
+        let table = &record.name;
+        return Err(draft.illegal(&format!(
+            "consumer \"{consumer}\" needs table \"{table}\" at index {index}; advance or drop the consumer, or expire only up to that index"
         )));
     }
     if let Some((branch, index)) = merge_base(draft, key)?

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_types::{KeySet, KeyedWrite, Outcome, Rejection, RowWrite, limits};
+use alluvium_types::{KeySet, KeyedWrite, Outcome, Rejection, RowWrite, StreamChange, limits};
 
 use super::draft::{Draft, Stop};
-use super::{EntryRef, append, session, tombstone, transaction, upsert};
+use super::{EntryRef, append, session, streams, tombstone, transaction, upsert};
 use crate::catalog::{self, KeyCheck};
 use crate::record::RecentWrite;
 use crate::{Key, Table};
@@ -31,6 +31,10 @@ pub(super) fn apply(
     }
     let outcome = match &command.write {
         RowWrite::Append(write) => append::apply(draft, write, body),
+        RowWrite::Events(write, heads) => {
+            streams::apply(draft, write.dataset, &StreamChange::Append(heads.clone()))?;
+            append::apply(draft, write, body)
+        }
         RowWrite::Upsert(write) => upsert::apply(draft, write, body),
         RowWrite::Tombstone(write) => tombstone::apply(draft, write, body),
         RowWrite::Transaction(write) => transaction::apply(draft, write),
@@ -58,9 +62,10 @@ fn answer_shares(
     let is_valid =
         entry.envelope.session.is_none() && command.shares.len() <= limits::WRITTEN_KEYS_MAX;
     let outcome: fn(u64) -> Outcome = match &command.write {
-        RowWrite::Append(_) if is_valid => |rows| Outcome::Appended { rows },
+        RowWrite::Append(_) | RowWrite::Events(..) if is_valid => |rows| Outcome::Appended { rows },
         RowWrite::Upsert(_) if is_valid => |rows| Outcome::Upserted { rows },
         RowWrite::Append(_)
+        | RowWrite::Events(..)
         | RowWrite::Upsert(_)
         | RowWrite::Tombstone(_)
         | RowWrite::TombstoneOfKey { .. }

@@ -120,6 +120,8 @@ pub(super) fn commit(
         draft.put(Table::File, Key::file(dataset, live.file), &live)?;
     }
     if 0 < rows {
+        // A file that was written before the commit cannot have positions.
+        super::streams::check_mutable(draft, &draft.live_dataset(dataset)?)?;
         let mut counters = catalog::counters(draft.view(), dataset)?;
         counters.changed_at = draft.index;
         super::history::record_change(draft, dataset)?;

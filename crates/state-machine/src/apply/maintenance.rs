@@ -30,6 +30,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Maintenance) -> Result<Outc
         Maintenance::PlanFile(plan) => by_reference::plan(draft, *plan),
         Maintenance::StageFile { written, parts } => by_reference::stage(draft, written, parts),
         Maintenance::Allocate(asked) => super::sequences::allocate(draft, asked),
+        Maintenance::SweepHeads => super::streams::sweep(draft),
         Maintenance::Lock(locks) => super::locks::advisory(draft, locks),
         Maintenance::SetPolicy { dataset, settings } => set_policy(draft, *dataset, settings),
         Maintenance::EnforceRetention { dataset } => enforce_retention(draft, *dataset),
@@ -135,7 +136,8 @@ fn enforce_retention(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outco
     if let Some(due) = record.due_floor(draft.now_ms) {
         let held = catalog::holding_tag(draft.view(), &table)?.map_or(due, |(_, index)| index);
         let base = expire::merge_base(draft, dataset)?.map_or(due, |(_, index)| index);
-        let floor = due.min(held).min(base).max(table.floor);
+        let followed = catalog::holding_consumer(draft.view(), &table, draft.now_ms)?;
+        let floor = due.min(held).min(base).min(followed.map_or(due, |it| it.1)).max(table.floor);
         let (versions_pruned, more) = expire::move_floor(draft, table, floor)?;
         // A mark stays due until all below it is pruned.
         record.marks.retain(|(_, index)| due < *index || (more && due == *index));

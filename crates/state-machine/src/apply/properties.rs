@@ -18,8 +18,7 @@ pub(super) fn set(draft: &mut Draft<'_>, object: &Object, property: &Property) -
         Object::Dataset(dataset) => {
             let version = draft.live_dataset(*dataset)?.schema_version;
             let schema = catalog::schema(draft.view(), *dataset, version, LogIndex::MAX)?;
-            let is_new = dataset.incarnation.0 == draft.index.0 || draft.reserved.contains(dataset);
-            (schema.fields, is_new && !schema.key_columns.is_empty())
+            (schema.fields, draft.creates(*dataset) && !schema.key_columns.is_empty())
         }
         Object::View(name) => {
             let missing = || Rejection::ViewNotFound { name: name.clone() };

@@ -32,6 +32,7 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Reshape) -> Result<(),
     let (dataset, mut next_field) = (table.dataset, table.next_field);
     if command.rewrites() {
         check_rewritable(draft, &table)?;
+        super::streams::check_mutable(draft, &table)?;
     }
     let mut schema = catalog::schema(draft.view(), dataset, table.schema_version, LogIndex::MAX)?;
     let mut own = catalog::properties(draft.view(), &Object::Dataset(dataset))?;
@@ -93,7 +94,7 @@ fn field_of<'a>(schema: &'a mut Schema, column: &str) -> Result<&'a mut Field, R
     found.ok_or_else(|| Rejection::ColumnNotFound { column: column.to_owned() })
 }
 
-fn check_rewritable(draft: &Draft<'_>, table: &DatasetRecord) -> Result<(), Stop> {
+pub(super) fn check_rewritable(draft: &Draft<'_>, table: &DatasetRecord) -> Result<(), Stop> {
     if catalog::connector(draft.view(), table.dataset)?.is_some() {
         return Err(
             draft.illegal("a table with a connector gets its columns and key from its source")

@@ -19,6 +19,7 @@ pub(super) fn apply(
 ) -> Result<Outcome, Stop> {
     let record = draft.live_dataset(command.dataset)?;
     check_keyed(draft, &record)?;
+    super::streams::check_mutable(draft, &record)?;
     let (blocks, keys) = match command.source {
         TombstoneSource::Inline => {
             let block = upload::parse_keys(draft, body.clone())?;

@@ -78,6 +78,8 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
             Step::Follow(change) => super::follow::apply(draft, change),
             Step::Reshape(command) => super::reshape::apply(draft, command),
             Step::LockRows(locks) => super::locks::rows(draft, locks),
+            Step::Stream(dataset, change) => super::streams::apply(draft, *dataset, change),
+            Step::Consumer(name, change) => super::consumers::apply(draft, name, change),
             Step::Report(_) => Ok(()),
         }?;
     }
@@ -126,7 +128,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         | Step::Catalog(CatalogChange::Trash { dataset, .. }) => !filled.contains(dataset),
         Step::Tombstone(tombstone) => hidden.insert(tombstone.dataset),
         Step::Upsert(upsert) => filled.insert(upsert.dataset) && hidden.insert(upsert.dataset),
-        Step::Truncate(dataset) | Step::RemoveFiles(dataset, _) => {
+        Step::Truncate(dataset) | Step::RemoveFiles(dataset, _) | Step::Stream(dataset, _) => {
             !filled.contains(dataset) && !hidden.contains(dataset)
         }
         Step::Unchanged { .. }
@@ -135,6 +137,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         | Step::CopyOnWrite(_)
         | Step::Follow(_)
         | Step::LockRows(_)
+        | Step::Consumer(..)
         | Step::Report(_)
         | Step::NotErased { .. }
         | Step::Lineage(..)

@@ -12,6 +12,7 @@ use crate::{Key, Table, catalog};
 
 pub(super) fn apply(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), Stop> {
     let record = draft.live_dataset(dataset)?;
+    super::streams::check_truncatable(draft, &record)?;
     seal::plan(draft, &record)?;
     let files = catalog::current_files(draft.view(), dataset, LogIndex::MAX)?;
     attest::abandon_compactions(draft, &record)?;
@@ -44,6 +45,7 @@ pub(super) fn remove_files(
     files: &[FileId],
 ) -> Result<(), Stop> {
     let record = draft.live_dataset(dataset)?;
+    super::streams::check_mutable(draft, &record)?;
     let schema = catalog::schema(draft.view(), dataset, record.schema_version, LogIndex::MAX)?;
     let is_copy =
         draft.view().get(Table::CopyOnWrite, &Key::delta(dataset, draft.index))?.is_some();

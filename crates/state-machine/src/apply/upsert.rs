@@ -18,6 +18,7 @@ pub(super) fn apply(
 ) -> Result<Outcome, Stop> {
     let record = draft.live_dataset(command.dataset)?;
     check_keyed(draft, &record)?;
+    super::streams::check_mutable(draft, &record)?;
     check_version(&record, command.schema_version)?;
     let taken = match command.source {
         RowSource::Inline { rows, rows_bytes } => inline(draft, rows, rows_bytes, body)?,

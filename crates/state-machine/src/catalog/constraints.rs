@@ -2,7 +2,7 @@
 
 use alluvium_types::{Constraint, DatasetKey, DatasetName, LogIndex, SequenceId};
 
-use crate::record::{DatasetRecord, PropertiesRecord, SequenceRecord};
+use crate::record::{DatasetRecord, PropertiesRecord, SequenceRecord, StreamMode};
 use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
@@ -14,12 +14,27 @@ pub fn generated_columns(view: &dyn View, table: DatasetKey) -> Result<Vec<Strin
     Ok(constraints(view, table)?.iter().filter_map(Constraint::generated_column).cloned().collect())
 }
 
-/// Returns the columns that get a value if a write lacks them: a default, or a generated one.
+/// Returns the columns that get a value if a write lacks them: a default, a generated one, or
+/// the version or the position of an event.
 ///
 /// # Errors
 /// A local fault.
 pub fn optional_columns(view: &dyn View, table: DatasetKey) -> Result<Vec<String>, ViewError> {
-    Ok(super::defaults(view, table)?.into_keys().chain(generated_columns(view, table)?).collect())
+    let mut all = Vec::from_iter(super::defaults(view, table)?.into_keys());
+    all.extend(generated_columns(view, table)?);
+    if super::stream_table(view, table)?.is_some()
+        && let Some(record) = super::dataset(view, table, LogIndex::MAX)?.filter(|it| !it.dropped)
+        && let schema = super::schema(view, table, record.schema_version, LogIndex::MAX)?
+        && let Some((place, mode)) = super::position_column(view, table, &schema)?
+    {
+        let version = schema.key_columns.last().filter(|_| mode != StreamMode::Off);
+        for column in version.into_iter().chain([&schema.fields[place].name]) {
+            if !all.contains(column) {
+                all.push(column.clone());
+            }
+        }
+    }
+    Ok(all)
 }
 
 /// Returns the constraints of a table, in the order of their names.

@@ -18,6 +18,8 @@ impl Table {
                 | Self::RecentWrite | Self::Lineage | Self::ChangeTime
                 | Self::Connector | Self::Follow | Self::Trial | Self::Tuning
                 | Self::Sequence | Self::AdvisoryLock | Self::RowLock
+                | Self::StreamCounters | Self::StreamHead | Self::FirstPosition
+                | Self::RetiredHeads | Self::Consumer
         )
     }
 }

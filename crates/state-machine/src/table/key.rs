@@ -126,6 +126,21 @@ impl Key {
         Self(name.as_bytes().to_vec())
     }
 
+    /// A key of [`Table::Consumer`].
+    pub(crate) fn consumer(name: &str) -> Self {
+        Self(name.as_bytes().to_vec())
+    }
+
+    /// A key of [`Table::RetiredHeads`], and the prefix of a table's heads.
+    pub(crate) fn stream_heads(id: u64) -> Self {
+        Self(id.to_be_bytes().to_vec())
+    }
+
+    /// A key of [`Table::StreamHead`].
+    pub(crate) fn stream_head(id: u64, stream: u128) -> Self {
+        Self::stream_heads(id).then(&stream.to_be_bytes())
+    }
+
     /// A key of [`Table::Branch`].
     #[must_use]
     pub fn branch(name: &str) -> Self {
@@ -233,7 +248,8 @@ impl Key {
         Self::dataset(key).then(&version.0.to_be_bytes())
     }
 
-    /// A key of [`Table::Delta`], [`Table::Lineage`] and [`Table::CopyOnWrite`].
+    /// A key of [`Table::Delta`], [`Table::FirstPosition`], [`Table::Lineage`] and
+    /// [`Table::CopyOnWrite`].
     #[must_use]
     pub fn delta(key: DatasetKey, visible_at: LogIndex) -> Self {
         Self::dataset(key).then(&visible_at.0.to_be_bytes())

@@ -34,7 +34,7 @@ impl Table {
             Self::Connector => Some(RowValues::PauseReasons),
             // Apply decodes no rows, so a stored response quotes none.
             Self::Erasure | Self::RecentWrite | Self::RowLock | Self::UploadPart
-            | Self::SessionResult | Self::ResultPage => Some(RowValues::KeyHashes),
+            | Self::SessionResult | Self::ResultPage | Self::StreamHead => Some(RowValues::KeyHashes),
             Self::View | Self::QueryView | Self::Properties | Self::Constraints | Self::Lineage
             | Self::Namespace | Self::BranchNamespace | Self::BranchBase | Self::Profile
             | Self::ProfileOptions | Self::FormerDefinition => Some(RowValues::UserText),
@@ -50,7 +50,8 @@ impl Table {
             | Self::SchemaConnector | Self::Layout | Self::Sequence | Self::AdvisoryLock
             | Self::InheritedIndex | Self::Tuning | Self::NamespaceId | Self::TrashNamespace
             | Self::RetiredSequence | Self::Dependency | Self::ComputedColumn
-            | Self::RecordedSince => None,
+            | Self::RecordedSince | Self::StreamTable | Self::StreamCounters | Self::FirstPosition
+            | Self::RetiredHeads | Self::Consumer => None,
         }
     }
 }

@@ -35,6 +35,7 @@ mod maintenance;
 mod mirror;
 mod pins;
 mod queries;
+mod streams;
 mod tables;
 mod tags;
 mod views;
@@ -55,7 +56,7 @@ enum Rows {
 }
 
 /// A table's position gives its OID, so a new one goes last.
-const TABLES: [Definition; 25] = [
+const TABLES: [Definition; 27] = [
     ("log", log::schema, Rows::Log),
     ("datasets", tables::datasets_schema, Rows::At(tables::datasets)),
     ("files", tables::files_schema, Rows::At(tables::files)),
@@ -85,6 +86,8 @@ const TABLES: [Definition; 25] = [
         Rows::Now(|scope| statistics::rows(&scope.queries.statistics)),
     ),
     ("clustering", clustering::schema, Rows::Now(clustering::rows)),
+    ("stream_tables", streams::tables_schema, Rows::Now(streams::tables)),
+    ("consumers", streams::consumers_schema, Rows::Now(streams::consumers)),
 ];
 
 pub fn names() -> impl Iterator<Item = &'static str> {

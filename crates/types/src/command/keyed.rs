@@ -50,6 +50,8 @@ pub enum RowWrite {
         /// The key columns of that schema.
         key: Schema,
     },
+    /// As [`Command::Append`], to a stream table whose heads it moves.
+    Events(Append, crate::StreamHeads),
 }
 
 impl RowWrite {
@@ -57,7 +59,7 @@ impl RowWrite {
     #[must_use]
     pub fn command(&self) -> Command {
         match self.clone() {
-            Self::Append(append) => Command::Append(append),
+            Self::Append(append) | Self::Events(append, _) => Command::Append(append),
             Self::Upsert(upsert) => Command::Upsert(upsert),
             Self::Tombstone(tombstone) | Self::TombstoneOfKey { tombstone, .. } => {
                 Command::Tombstone(tombstone)

@@ -79,4 +79,8 @@ pub enum Step {
     Reshape(crate::Reshape),
     /// Checks and records row locks.
     LockRows(crate::RowLocks),
+    /// Changes a stream table, or lets a later step change its rows.
+    Stream(DatasetKey, crate::StreamChange),
+    /// Changes the consumer of a name.
+    Consumer(String, crate::ConsumerChange),
 }

@@ -21,6 +21,9 @@ pub enum Column {
 /// A column of numbers.
 pub type UInt64Array = Column;
 
+/// A column of positions.
+pub type Int64Array = Column;
+
 /// A column that is shared.
 pub type ArrayRef = Arc<Column>;
 
@@ -29,6 +32,11 @@ impl Column {
     #[must_use]
     pub fn from_value(value: u64, count: usize) -> Self {
         Self::Numbers(vec![value; count])
+    }
+
+    /// Returns a column of positions.
+    pub fn from_iter_values(values: impl IntoIterator<Item = i64>) -> Self {
+        Self::Numbers(values.into_iter().map(i64::cast_unsigned).collect())
     }
 
     /// Returns its type.
@@ -136,6 +144,13 @@ impl RecordBatch {
     #[must_use]
     pub fn columns(&self) -> &[ArrayRef] {
         &self.columns
+    }
+
+    /// Returns its schema, its columns and the number of its rows.
+    #[must_use]
+    pub fn into_parts(self) -> (SchemaRef, Vec<ArrayRef>, usize) {
+        let rows = self.num_rows();
+        (self.schema, self.columns, rows)
     }
 
     /// Returns a column.

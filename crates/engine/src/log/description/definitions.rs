@@ -1,7 +1,8 @@
 //! The text of a change of definitions in `system.log`.
 
 use alluvium_types::{
-    ColumnChange, Definition, Object, Property, PutView, Reshape, SequenceChange,
+    ColumnChange, ConsumerAction, ConsumerChange, Definition, Object, Property, PutView, Reshape,
+    SequenceChange, StreamChange,
 };
 
 use super::TableNames;
@@ -29,6 +30,29 @@ pub(super) fn reshape(Reshape { dataset, change }: &Reshape, name_of: TableNames
         Some(ColumnChange::Rename { column, to, .. }) => {
             format!("{table}: rename {column:?} to {to:?}")
         }
+    }
+}
+
+pub(super) fn stream(table: &str, change: &StreamChange) -> String {
+    match change {
+        StreamChange::Enable { .. } => format!("make {table} a stream table"),
+        StreamChange::Disable => format!("make {table} an ordinary table"),
+        StreamChange::FreeStart(_) => format!("set first_version of {table}"),
+        StreamChange::Append(_) => format!("move heads of {table}"),
+        StreamChange::Expire => format!("apply the TTL of {table}"),
+    }
+}
+
+pub(super) fn consumer(name: &str, change: &ConsumerChange) -> String {
+    match change {
+        ConsumerChange::Create { .. } => format!("create consumer {name}"),
+        ConsumerChange::Alter(_, ConsumerAction::Advance { to, .. }) => {
+            format!("advance consumer {name} to index {to}")
+        }
+        ConsumerChange::Alter(_, ConsumerAction::SetHold(_)) => {
+            format!("set hold of consumer {name}")
+        }
+        ConsumerChange::Alter(_, ConsumerAction::Drop) => format!("drop consumer {name}"),
     }
 }
 

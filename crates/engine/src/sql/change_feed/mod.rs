@@ -3,6 +3,7 @@
 //! One that is up to date takes its changes from the table's [`tail`]. One that is behind reads
 //! `changes()` for one bounded range after another. Both then apply their own view and filter.
 
+pub(crate) mod consumer;
 mod page;
 pub(crate) mod registry;
 mod tail;

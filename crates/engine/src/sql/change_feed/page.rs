@@ -4,13 +4,14 @@ use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use alluvium_query::{FeedCursor, FeedIdentity, FeedSelection};
+use alluvium_query::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN, FeedCursor, FeedIdentity, FeedSelection};
 use alluvium_rows::slice_bytes;
 use alluvium_types::LogIndex;
-use arrow::array::{AsArray as _, RecordBatch, StringArray, StringBuilder};
+use arrow::array::{
+    ArrayRef, AsArray as _, RecordBatch, StringArray, StringBuilder, UInt64Array, new_null_array,
+};
 use arrow::compute::filter_record_batch;
-use arrow::datatypes::{DataType, Field, Schema, UInt64Type};
-use arrow::error::ArrowError;
+use arrow::datatypes::{Field, Schema, UInt64Type};
 use futures::StreamExt as _;
 
 use super::CURSOR_COLUMN;
@@ -54,6 +55,9 @@ enum Rest {
     /// All of its range, for which it will open a query.
     Range,
     Query(Box<QueryStream>),
+    /// The rows of the table at the end of its range, for which it will open a query.
+    Snapshot,
+    SnapshotQuery(Box<QueryStream>),
     Rows(RecordBatch),
     Nothing,
 }
@@ -89,8 +93,29 @@ impl Page {
         Self { rest: Rest::Rows(rows), ..self }
     }
 
+    /// Makes it a `truncate`, and an `insert` of each row that the table had at its end.
+    pub(super) fn of_snapshot(self) -> Self {
+        Self { rest: Rest::Snapshot, ..self }
+    }
+
     pub(super) fn needs_query(&self) -> bool {
-        matches!(self.rest, Rest::Range | Rest::Query(_))
+        !matches!(self.rest, Rest::Rows(_) | Rest::Nothing)
+    }
+
+    /// Returns the index of the next change that is ready.
+    pub(super) fn first_index(&self) -> Option<LogIndex> {
+        Some(LogIndex(indexes_of(self.ready.front()?)[0]))
+    }
+
+    /// Keeps the next [`Self::take`] from going beyond an index, which its first change does not.
+    pub(super) fn split_after(&mut self, last: LogIndex) {
+        let Some(rows) = self.ready.front_mut() else { return };
+        let count = indexes_of(rows).partition_point(|it| *it <= last.0);
+        if count < rows.num_rows() {
+            let first = rows.slice(0, count);
+            *rows = rows.slice(count, rows.num_rows() - count);
+            self.ready.push_front(first);
+        }
     }
 
     pub(super) fn is_exhausted(&self) -> bool {
@@ -102,6 +127,20 @@ impl Page {
             Rest::Nothing => return Ok(None),
             Rest::Rows(rows) => return Ok(Some(rows)),
             Rest::Query(query) => query,
+            Rest::Snapshot => {
+                self.opened_at_ns = system.cx.clock.monotonic_ns();
+                let query = Box::pin(system.table_snapshot(self.identity.table, self.end)).await?;
+                let schema = query.schema();
+                let nulls = schema.fields().iter().map(|it| new_null_array(it.data_type(), 1));
+                self.rest = Rest::SnapshotQuery(Box::new(query));
+                return as_changes(&schema, nulls.collect(), "truncate", self.end).map(Some);
+            }
+            Rest::SnapshotQuery(mut query) => {
+                let Some(rows) = query.next().await.transpose()? else { return Ok(None) };
+                self.rest = Rest::SnapshotQuery(query);
+                let (schema, columns, _) = rows.into_parts();
+                return as_changes(&schema, columns, "insert", self.end).map(Some);
+            }
             Rest::Range => {
                 self.opened_at_ns = system.cx.clock.monotonic_ns();
                 let query = system.table_changes(self.identity.table, self.start.index, self.end);
@@ -167,23 +206,45 @@ impl Page {
         if let Some(kept) = kept {
             rows = filter_record_batch(&rows, &kept).map_err(alluvium_rows::Error::from)?;
         }
-        let rows = with_cursors(&rows, cursors.finish()).map_err(alluvium_rows::Error::from)?;
+        let rows = with_first(&rows, CURSOR_COLUMN, Arc::new(cursors.finish()), false)?;
         Ok(Some(rows).filter(|it| 0 < it.num_rows()))
     }
 }
 
-/// Puts the cursors first. A column of the table with their name gets underscores after it.
-fn with_cursors(rows: &RecordBatch, cursors: StringArray) -> Result<RecordBatch, ArrowError> {
+/// Returns the columns of a table as changes of one kind at one index.
+fn as_changes(
+    table: &Schema,
+    columns: Vec<ArrayRef>,
+    kind: &str,
+    index: LogIndex,
+) -> Result<RecordBatch, Error> {
+    let fields = table.fields().iter().map(|it| Field::clone(it).with_nullable(true));
+    let rows = RecordBatch::try_new(Arc::new(Schema::new(Vec::from_iter(fields))), columns);
+    let rows = rows.map_err(alluvium_rows::Error::from)?;
+    let kinds = StringArray::from_iter_values(std::iter::repeat_n(kind, rows.num_rows()));
+    let rows = with_first(&rows, CHANGE_COLUMN, Arc::new(kinds), false)?;
+    let indexes = UInt64Array::from_value(index.0, rows.num_rows());
+    with_first(&rows, CHANGE_INDEX_COLUMN, Arc::new(indexes), false)
+}
+
+/// Puts a column of the feed first. One of the table with its name gets underscores after it.
+pub(super) fn with_first(
+    rows: &RecordBatch,
+    name: &str,
+    values: ArrayRef,
+    is_nullable: bool,
+) -> Result<RecordBatch, Error> {
     let schema = rows.schema();
     let (mut fields, mut columns) = (schema.fields().to_vec(), rows.columns().to_vec());
-    if let Some(field) = fields.iter_mut().find(|it| it.name() == CURSOR_COLUMN) {
-        let mut name = CURSOR_COLUMN.to_owned();
-        while schema.column_with_name(&name).is_some() {
-            name.push('_');
+    if let Some(field) = fields.iter_mut().find(|it| it.name() == name) {
+        let mut free = name.to_owned();
+        while schema.column_with_name(&free).is_some() {
+            free.push('_');
         }
-        *field = Arc::new(Field::clone(field).with_name(name));
+        *field = Arc::new(Field::clone(field).with_name(free));
     }
-    fields.insert(0, Arc::new(Field::new(CURSOR_COLUMN, DataType::Utf8, false)));
-    columns.insert(0, Arc::new(cursors));
-    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)
+    fields.insert(0, Arc::new(Field::new(name, values.data_type().clone(), is_nullable)));
+    columns.insert(0, values);
+    let rows = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns);
+    Ok(rows.map_err(alluvium_rows::Error::from)?)
 }

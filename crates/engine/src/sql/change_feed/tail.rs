@@ -9,7 +9,7 @@ use std::time::Duration;
 use alluvium_query::{FeedCursor, Scan, table_reference};
 use alluvium_rows::slice_bytes;
 use alluvium_state_machine::catalog;
-use alluvium_types::{DatasetKey, LogIndex, SchemaVersion};
+use alluvium_types::{DatasetKey, LogIndex, POSITION_COLUMN, SchemaVersion};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use futures::StreamExt as _;
@@ -27,6 +27,9 @@ const KEPT_BYTES_MAX: u64 = 2 * READ_AHEAD_BYTES;
 const PAUSE: Duration = Duration::from_millis(2);
 /// How long the task keeps running after the last call of a subscriber.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
+
+/// How long the snapshot of one table may take.
+const SNAPSHOT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 #[derive(Debug)]
 pub(super) struct Tail {
@@ -213,6 +216,29 @@ impl SqlExecutor {
         let end = catalog::page_end(self.cx.view(), table, after, upto).unwrap_or(upto);
         let record = catalog::dataset(self.cx.view(), table, end).ok().flatten();
         (end, record.map(|it| it.schema_version))
+    }
+
+    /// Returns the rows of a table at an index; events in the order of their positions.
+    pub(super) async fn table_snapshot(
+        &self,
+        table: DatasetKey,
+        at: LogIndex,
+    ) -> Result<QueryStream, Error> {
+        let (view, scan) = (self.cx.view(), Scan::as_of(table, at));
+        // If an expiry makes these fail, the query names the floor.
+        let schema = catalog::definition(view, table, at).ok().flatten().map(|it| it.schema);
+        let query = match schema
+            .map(|it| catalog::position_column(view, table, &it))
+            .transpose()?
+            .flatten()
+        {
+            Some(_) => scan.sorted_by(POSITION_COLUMN),
+            None => scan.all(),
+        };
+        // It runs as fast as its subscriber reads, and is dropped if that stalls.
+        let options =
+            SqlOptions { local: true, timeout: Some(SNAPSHOT_MAX), ..SqlOptions::default() };
+        self.sql_at(&query, self.cx.applied(), options, &Arc::default()).await
     }
 
     pub(super) async fn table_changes(

@@ -120,6 +120,8 @@ pub(crate) struct Request<'a> {
     pub(crate) analyzed: Option<Box<Analyzed>>,
     /// Gets the index at which an attempt has resolved its names, and can make it do nothing.
     pub(crate) is_wanted: Option<IsWanted<'a>>,
+    /// Whether it deletes rows for a TTL.
+    pub(crate) is_expiry: bool,
     /// The table that the last attempt has tried to change.
     table: Option<DatasetKey>,
     /// Its [`ReadSet::overtaken_key`].
@@ -161,6 +163,7 @@ impl<'a> Request<'a> {
             accepts,
             analyzed: None,
             is_wanted: None,
+            is_expiry: false,
             table: None,
             key: None,
             held: Vec::new(),
@@ -244,6 +247,7 @@ impl<'a> Request<'a> {
         let mut transaction =
             executor.begin_at(anytime, Isolation::Snapshot, at).await?.implicit(true);
         (transaction.alone, transaction.schemas) = (Some(Autocommit::default()), schemas);
+        transaction.is_expiry = self.is_expiry;
         transaction.activity.start(sql.clone());
         for (dataset, is_large) in std::mem::take(&mut self.held) {
             transaction.hold(dataset, is_large).await?;

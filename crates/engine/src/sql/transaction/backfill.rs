@@ -61,6 +61,11 @@ impl Transaction {
         columns: &[String],
     ) -> Result<(), Error> {
         let (target, before) = (self.table(dataset)?, Arc::clone(&self.pending));
+        if self.check_mutable(&target).is_err() {
+            return Err(super::define::unsupported(
+                "giving the events of a stream table a new value; add the column, then SET DEFAULT",
+            ));
+        }
         let names = target.schema.fields.iter().map(|it| it.name.clone()).enumerate();
         let (others, names): (Vec<_>, Vec<_>) =
             names.filter(|(_, name)| !columns.contains(name)).unzip();

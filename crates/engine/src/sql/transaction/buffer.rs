@@ -44,6 +44,7 @@ impl Transaction {
         }
         let (dataset, count) = (target.record.dataset, rows.len());
         let is_staged = is_final && self.alone.is_some() && !self.is_temporary(dataset);
+        Box::pin(self.note_all(target, &rows)).await?;
         self.admit(target, &rows).await?;
         let own = &mut Arc::make_mut(&mut self.pending).of_mut(dataset).rows;
         own.append(rows.into_inner());

@@ -56,6 +56,7 @@ impl Transaction {
                     None => self.table_write(self.table(dataset)?),
                 };
                 table.take_changes(&self.pending);
+                table.events.is_numbered = self.numbering.is_used();
                 // An older format has no such default.
                 if is_new(dataset) && DEFINITION_FORMAT <= catalog::format(self.executor.cx.view())?
                 {
@@ -96,6 +97,8 @@ impl Transaction {
             (target.record.dataset, TableWrite::new(&self.executor.tables, &self.caller, target));
         (write.is_altered, write.catalog) =
             (self.is_evolved(dataset), Arc::clone(&self.pending.catalog));
+        write.events.is_expiry =
+            self.is_expiry && write.target.check_mutable(&self.catalog()).is_err();
         let created = self
             .steps
             .iter()

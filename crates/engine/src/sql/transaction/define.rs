@@ -33,7 +33,7 @@ pub(super) struct CatalogStep {
     pub(super) ends_at_commit: bool,
 }
 
-fn unsupported(what: &str) -> Error {
+pub(super) fn unsupported(what: &str) -> Error {
     alluvium_query::Error::NotSupported { what: what.to_owned() }.into()
 }
 
@@ -45,6 +45,7 @@ pub(super) fn table_of(step: &Step) -> Option<DatasetKey> {
             Some(new_key(&table.name))
         }
         Step::CreateIndex(dataset, _)
+        | Step::Stream(dataset, _)
         | Step::Drop(Drop { dataset })
         | Step::Evolve(Evolve { dataset, .. })
         | Step::Reshape(Reshape { dataset, .. })
@@ -168,7 +169,13 @@ impl Transaction {
         match action {
             DdlAction::CreateTable(table) => return self.create_and_fill(table).await,
             DdlAction::DropTable { name, purges } => self.drop_table(&name, purges).await?,
-            DdlAction::Truncate(name) => self.truncate(self.writable(&name)?.record.dataset),
+            DdlAction::Truncate(name) => {
+                let table = self.writable(&name)?;
+                self.check_mutable(&table)?;
+                self.truncate(table.record.dataset);
+            }
+            DdlAction::Stream(name, settings) => Box::pin(self.set_stream(&name, settings)).await?,
+            DdlAction::Consumer(name, change) => self.change_consumer(name, change)?,
             DdlAction::Evolve(name, changes) => self.evolve(&name, changes).await?,
             DdlAction::Backfill(dataset, columns) => {
                 Box::pin(self.backfill(dataset, &columns)).await?
@@ -240,6 +247,11 @@ impl Transaction {
         {
             self.push(condition)?;
         }
+        self.push_permitted(step, is_temporary)
+    }
+
+    /// As [`Self::push`], for a step that needs no role on all tables.
+    pub(super) fn push_permitted(&mut self, step: Step, is_temporary: bool) -> Result<(), Error> {
         let preview = Arc::make_mut(&mut Arc::make_mut(&mut self.pending).catalog);
         if let Some(rejection) = preview.apply(self.executor.proposer.names(), &step)? {
             return Err(Error::Rejected(rejection));
@@ -354,7 +366,11 @@ impl Transaction {
             .map(drop)
     }
 
-    async fn evolve(&mut self, name: &str, changes: Vec<SchemaChange>) -> Result<(), Error> {
+    pub(super) async fn evolve(
+        &mut self,
+        name: &str,
+        changes: Vec<SchemaChange>,
+    ) -> Result<(), Error> {
         let before = self.writable(name)?;
         let dataset = before.record.dataset;
         if changes.is_empty() {

@@ -34,7 +34,8 @@ impl Transaction {
         name: &str,
         rows: &RecordBatch,
     ) -> Result<(), Error> {
-        let (target, before) = (self.writable(name)?, Arc::clone(&self.pending));
+        let (target, before) =
+            (self.writable(name)?, (Arc::clone(&self.pending), self.runs.clone()));
         let (mut slices, _) =
             self.executor.tables.with_defaults(&target, &self.seen(), rows.clone())?;
         let appended = async {
@@ -43,11 +44,14 @@ impl Transaction {
             }
             Ok::<_, Error>(())
         };
-        appended.await.inspect_err(|_| self.pending = before)
+        appended.await.inspect_err(|_| (self.pending, self.runs) = before)
     }
 
     pub(super) async fn insert(&mut self, new: &NewRows) -> Result<StatementOutput, Error> {
         let target = self.writable(&new.name)?;
+        if new.replaces {
+            self.check_mutable(&target)?;
+        }
         let output = self.subquery(&new.rows, SqlOptions::default()).await?;
         let mut batches = self.completed(output, &new.columns, &target)?;
         let mut returned = None;
@@ -64,7 +68,9 @@ impl Transaction {
     }
 
     pub(super) fn row_check(&self, target: &Target) -> Result<RowCheck, Error> {
-        self.executor.tables.row_check(&self.catalog(), target)
+        let runs = || self.runs.get(&target.record.dataset).cloned().unwrap_or_default();
+        let check = self.executor.tables.row_check(&self.catalog(), target)?;
+        Ok(check.numbered_by(|| self.numbering.after(runs())))
     }
 
     /// Converts the values of some columns to rows of a table.
@@ -90,7 +96,7 @@ impl Transaction {
         mut batches: CheckedBatches,
     ) -> Result<u64, Error> {
         let (before, is_enforced) =
-            (Arc::clone(&self.pending), target.is_key_enforced(&self.catalog())?);
+            (Arc::clone(&self.pending), target.looks_up_keys(&self.catalog())?);
         let (mut keys, mut count) = (KeyList::default(), 0);
         while let Some(batch) = batches.try_next().await? {
             if is_enforced {

@@ -31,7 +31,9 @@ use crate::tables::write::activity::Activity;
 use crate::tables::write::constraints::Rules;
 use crate::tables::write::is_new;
 use crate::tables::write::key_list::KeyList;
+use crate::tables::write::numbering::Numbering;
 use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::streams::Runs;
 use conflict::Usage;
 use define::CatalogStep;
 use futures::future::BoxFuture;
@@ -81,12 +83,18 @@ pub struct Transaction {
     locking: Vec<Arc<QueryStats>>,
     /// Set if it runs one statement, whose new rows can then be staged as they are computed.
     alone: Option<Autocommit>,
+    /// The versions of its events.
+    runs: BTreeMap<DatasetKey, Arc<Runs>>,
+    numbering: Numbering,
+    /// Whether it deletes rows for a TTL, which it may also do in a stream table.
+    is_expiry: bool,
 }
 
 /// A point in a transaction to roll back to.
 #[derive(Debug, Clone)]
 pub struct Savepoint {
     backfills: backfill::Backfills,
+    runs: BTreeMap<DatasetKey, Arc<Runs>>,
     pending: Arc<Pending>,
     steps: Vec<CatalogStep>,
 }
@@ -105,13 +113,19 @@ impl Transaction {
             pending: Arc::clone(&self.pending),
             steps: self.steps.clone(),
             backfills: self.backfills.clone(),
+            runs: self.runs.clone(),
         }
     }
 
     /// Rolls back to a savepoint. Reads since then still count for conflict detection, because they
     /// may have influenced later statements.
     pub fn go_back(&mut self, to: Savepoint) {
-        Savepoint { pending: self.pending, steps: self.steps, backfills: self.backfills } = to;
+        Savepoint {
+            pending: self.pending,
+            steps: self.steps,
+            backfills: self.backfills,
+            runs: self.runs,
+        } = to;
         self.admitted.clear();
         if !self.pending.catalog.is_at(self.at) {
             Arc::make_mut(&mut Arc::make_mut(&mut self.pending).catalog).move_to(self.at);
@@ -299,18 +313,23 @@ impl Transaction {
     pub fn append(&mut self, name: &str, batch: &RecordBatch) -> Result<(), Error> {
         let target = self.writable(name)?;
         let checked = self.row_check(&target)?.slices(batch.clone(), 0);
-        if target.is_key_enforced(&self.catalog())? || !self.rules(&target)?.is_empty() {
+        if target.looks_up_keys(&self.catalog())? || !self.rules(&target)?.is_empty() {
             self.unchecked.insert(target.record.dataset);
         }
-        let rows = &mut Arc::make_mut(&mut self.pending).of_mut(target.record.dataset).rows;
-        let mut all = rows.clone();
-        for slice in checked {
-            all.push(slice?.into_inner());
+        let (dataset, streams) = (target.record.dataset, self.stream_table(&target)?);
+        let runs = self.runs.clone();
+        let mut all = self.pending.of(dataset).map(|it| it.rows.clone()).unwrap_or_default();
+        let mut add = |slice: RecordBatch| {
+            streams.iter().try_for_each(|table| self.note_events(&target, table, &slice))?;
+            all.push(slice);
             if all.is_full() {
                 all.spill(self.executor.tables.query.spill_directory())?;
             }
-        }
-        *rows = all;
+            Ok::<_, Error>(())
+        };
+        let added = checked.into_iter().try_for_each(|slice| add(slice?.into_inner()));
+        added.inspect_err(|_| self.runs = runs)?;
+        Arc::make_mut(&mut self.pending).of_mut(dataset).rows = all;
         Ok(())
     }
 
@@ -395,6 +414,7 @@ mod modify;
 pub(crate) mod returning;
 mod rewrite;
 mod sequences;
+mod streams;
 mod unique;
 mod with_writes;
 
@@ -440,6 +460,9 @@ impl SqlExecutor {
             admitted: BTreeMap::new(),
             locking: Vec::new(),
             alone: None,
+            runs: BTreeMap::new(),
+            numbering: Numbering::default(),
+            is_expiry: false,
             backfills: backfill::Backfills::new(),
         })
     }

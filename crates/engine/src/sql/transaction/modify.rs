@@ -82,6 +82,9 @@ impl Transaction {
     pub(super) async fn modify(&mut self, change: &Modification) -> Result<StatementOutput, Error> {
         let (target, mut seen) = (&self.writable(&change.name)?, Pending::clone(&self.seen()));
         let (dataset, is_keyed) = (target.record.dataset, !target.schema.key_columns.is_empty());
+        if change.actions.iter().any(|it| it.kind != ActionKind::Insert) {
+            self.check_mutable(target)?;
+        }
         let proposed = Box::pin(self.without_conflicts(target, change, &mut seen)).await?;
         let has_new_keys =
             !proposed.is_empty() || change.actions.iter().any(|it| sets_key(it, &target.schema));

@@ -99,7 +99,7 @@ impl Transaction {
             if self.is_temporary(dataset) {
                 self.admit(&target, &rows).await?;
             }
-            if target.is_key_enforced(&self.catalog())? {
+            if target.looks_up_keys(&self.catalog())? {
                 let keys = self.executor.tables.key_list(&target.schema, &rows).await?;
                 Box::pin(self.check_new_keys(&target, &keys, &others)).await?;
             }
@@ -111,7 +111,7 @@ impl Transaction {
     pub(super) async fn explain_conflict(&self, mut error: Error) -> Error {
         for (dataset, changed) in self.pending.changes().filter(|it| !is_new(it.0)) {
             if let (true, Ok(target)) = (is_conflict(&error), self.table(dataset))
-                && target.is_key_enforced(&self.catalog()).is_ok_and(|is| is)
+                && target.looks_up_keys(&self.catalog()).is_ok_and(|is| is)
                 && let Ok(keys) =
                     keys_of(&target.schema, changed.rows.in_memory().unwrap_or_default())
             {

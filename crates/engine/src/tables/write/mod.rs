@@ -10,10 +10,12 @@ pub(crate) mod constraints;
 mod key_guard;
 pub(crate) mod key_list;
 mod lookup;
+pub(crate) mod numbering;
 pub(crate) mod read_set;
 pub(crate) mod retry;
 pub(crate) mod row_check;
 pub(crate) mod spilling;
+pub(crate) mod streams;
 pub(crate) mod table_write;
 pub(crate) mod validation;
 
@@ -22,7 +24,8 @@ use std::collections::BTreeSet;
 use alluvium_query::{ChangedRows, Pending};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    DatasetKey, Incarnation, KeySet, LogIndex, Rejection, RowWrite, Share, Step, Tombstone,
+    DatasetKey, Incarnation, KeySet, LogIndex, Rejection, RowWrite, Share, Step, StreamChange,
+    Tombstone,
 };
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
@@ -108,6 +111,7 @@ impl WriteSet {
         for table in &mut self.tables {
             table.await_files().await?;
             table.stage_keys(tables).await?;
+            table.stage_runs(tables).await?;
         }
         activity.advance(tables, 0, false).await
     }
@@ -119,10 +123,10 @@ impl WriteSet {
         reads: &mut ReadSet,
         activity: &mut Activity,
     ) -> Result<Entry, Error> {
-        let has_only_rows = self.first_steps.is_empty()
+        let has_only_rows = self.first_steps.iter().all(|it| matches!(it, Step::Consumer(..)))
             && self.last_steps.iter().all(|it| matches!(it, Step::Lineage(..) | Step::LockRows(_)));
-        let written =
-            self.tables.iter().filter(|_| has_only_rows).filter_map(TableWrite::written).collect();
+        let written = self.tables.iter().filter(|_| has_only_rows);
+        let written = written.filter_map(|it| it.written(tables)).collect();
         let only = self.only_table(&tables.guarded_tables(reads)?);
         if let Some(table) = only
             && let Some((command, body)) = table.as_inline(tables)?
@@ -142,6 +146,9 @@ impl WriteSet {
         steps.extend_from_slice(&self.last_steps);
         let command = match (steps.as_slice(), predicate) {
             ([Step::Append(append)], Some(_)) => RowWrite::Append(append.clone()),
+            ([Step::Stream(_, StreamChange::Append(heads)), Step::Append(append)], Some(_)) => {
+                RowWrite::Events(append.clone(), heads.clone())
+            }
             ([Step::Upsert(upsert)], Some(_)) => RowWrite::Upsert(upsert.clone()),
             ([Step::Tombstone(keys)], Some(predicate)) => {
                 RowWrite::Tombstone(Tombstone { predicate, ..keys.clone() })
@@ -157,7 +164,12 @@ impl WriteSet {
     fn uploads(&mut self) -> Vec<&mut Upload> {
         self.tables
             .iter_mut()
-            .flat_map(|it| it.key_upload.iter_mut().chain([&mut it.upload]))
+            .flat_map(|it| {
+                it.key_upload
+                    .iter_mut()
+                    .chain(it.events.upload.as_deref_mut())
+                    .chain([&mut it.upload])
+            })
             .collect()
     }
 
@@ -187,29 +199,40 @@ impl Tables {
         activity: &'a mut Activity,
     ) -> BoxFuture<'a, Result<LogIndex, Error>> {
         Box::pin(async move {
-            let mut has_unique = false;
-            for table in &mut write.tables {
-                has_unique |= table.has_unique_values(self)?;
-            }
-            // After a conflict, only a transaction can use its sequence number again.
-            write.may_be_row_command &= !has_unique;
-            if (has_unique && reads.at == LogIndex(0))
-                || write.tables.iter().any(|table| table.new_keys.is_some())
-            {
-                return Box::pin(self.commit_new_keys(caller, write, reads, activity)).await;
-            }
-            if write.is_blind_delete(reads) {
-                return Box::pin(self.commit_blind_delete(caller, write, reads, activity)).await;
-            }
-            if write.is_small(reads) {
-                return self.commit_small(caller, write, reads, activity).await;
-            }
-            let entry = write.entry(self, reads, activity).await?;
-            for table in &write.tables {
-                table.check_unique(self, reads).await?;
-            }
-            self.propose_validated(caller, reads, write, &entry).await
+            let committed = self.commit_by_kind(caller, write, reads, activity).await;
+            committed.map_err(|error| write.explain(self, reads, error))
         })
+    }
+
+    async fn commit_by_kind(
+        &self,
+        caller: &Caller,
+        write: &mut WriteSet,
+        reads: &mut ReadSet,
+        activity: &mut Activity,
+    ) -> Result<LogIndex, Error> {
+        let mut has_unique = false;
+        for table in &mut write.tables {
+            has_unique |= table.has_unique_values(self)?;
+        }
+        // After a conflict, only a transaction can use its sequence number again.
+        write.may_be_row_command &= !has_unique;
+        if (has_unique && reads.at == LogIndex(0))
+            || write.tables.iter().any(|table| table.new_keys.is_some())
+        {
+            return Box::pin(self.commit_new_keys(caller, write, reads, activity)).await;
+        }
+        if write.is_blind_delete(reads) {
+            return Box::pin(self.commit_blind_delete(caller, write, reads, activity)).await;
+        }
+        if write.is_small(reads) {
+            return self.commit_small(caller, write, reads, activity).await;
+        }
+        let entry = write.entry(self, reads, activity).await?;
+        for table in &write.tables {
+            table.check_unique(self, reads).await?;
+        }
+        self.propose_validated(caller, reads, write, &entry).await
     }
 
     /// Checks a write before anything is staged, so that it can be combined with others.

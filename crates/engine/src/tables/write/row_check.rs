@@ -1,6 +1,6 @@
 //! The check that every row passes before it enters a write (ADR 0089).
 //!
-//! It computes the generated columns, conforms the rows to the table's schema and declared types,
+//! It numbers events, computes the generated columns, conforms the rows to the table's schema and declared types,
 //! and refuses keys that are too long to be deleted. A write takes only [`Checked`] rows, and checks
 //! their constraints itself, because those need queries.
 
@@ -24,6 +24,7 @@ use crate::runtime::blocking::blocking;
 use crate::tables::ddl::Tables;
 use crate::tables::declared_types::fit;
 use crate::tables::generated::Generator;
+use crate::tables::write::numbering::{Events, Numbering};
 use crate::tables::write::spilling::{read_batches, select};
 use crate::tables::write::table_write::joined;
 
@@ -41,6 +42,8 @@ pub(crate) type CheckedBatches = BoxStream<'static, Result<Checked<RecordBatch>,
 pub(crate) struct RowCheck {
     table: Arc<Definition>,
     has_new_keys: bool,
+    /// Without one, each batch is numbered by itself.
+    numbering: Option<Numbering>,
 }
 
 #[derive(Debug)]
@@ -48,6 +51,7 @@ struct Definition {
     schema: Schema,
     declared_types: BTreeMap<String, String>,
     generator: Generator,
+    events: Option<Events>,
 }
 
 /// Checks a batch in slices, so that large generated values need not all be in memory at once.
@@ -56,14 +60,16 @@ pub(crate) struct Slices {
     check: RowCheck,
     rest: Option<RecordBatch>,
     first_row: usize,
+    is_numbered: bool,
 }
 
 impl Tables {
     pub(crate) fn row_check(&self, view: &dyn View, table: &Target) -> Result<RowCheck, Error> {
         let declared_types = catalog::declared_types(view, &Object::Dataset(table.record.dataset))?;
         let generator = self.generator(view, table, &declared_types)?;
-        let table = Definition { schema: table.schema.clone(), declared_types, generator };
-        Ok(RowCheck { table: Arc::new(table), has_new_keys: true })
+        let events = Events::of(&self.cx, view, table)?;
+        let table = Definition { schema: table.schema.clone(), declared_types, generator, events };
+        Ok(RowCheck { table: Arc::new(table), has_new_keys: true, numbering: None })
     }
 }
 
@@ -74,13 +80,30 @@ impl RowCheck {
         Self { has_new_keys: !keeps_keys, ..self }
     }
 
+    /// Makes the events that it checks continue those of a numbering.
+    pub(crate) fn numbered_by(self, numbering: impl FnOnce() -> Numbering) -> Self {
+        Self { numbering: self.table.events.as_ref().map(|_| numbering()), ..self }
+    }
+
+    fn numbered(&self, rows: RecordBatch, first_row: usize) -> Result<RecordBatch, Error> {
+        let Definition { declared_types, events: Some(events), .. } = self.table.as_ref() else {
+            return Ok(rows);
+        };
+        events.complete(
+            &self.numbering.clone().unwrap_or_default(),
+            declared_types,
+            rows,
+            first_row,
+        )
+    }
+
     pub(crate) fn has_generated(&self) -> bool {
         !self.table.generator.is_empty()
     }
 
     /// Checks rows on this thread. Errors count rows from `first_row`.
     pub(crate) fn slices(&self, rows: RecordBatch, first_row: usize) -> Slices {
-        Slices { check: self.clone(), rest: Some(rows), first_row }
+        Slices { check: self.clone(), rest: Some(rows), first_row, is_numbered: false }
     }
 
     /// As [`Self::slices`], on a blocking thread where that is worth it.
@@ -112,7 +135,7 @@ impl RowCheck {
 
     /// Checks the first rows of a batch, and at least one if it has any.
     fn first(&self, rows: &RecordBatch, first_row: usize) -> Result<RecordBatch, Error> {
-        let Definition { schema, declared_types, generator } = self.table.as_ref();
+        let Definition { schema, declared_types, generator, .. } = self.table.as_ref();
         let rows = generator.fill_first(declared_types, rows, first_row)?;
         let rows =
             alluvium_rows::conform(&rows, schema).map_err(|error| error.moved_by(first_row))?;
@@ -133,7 +156,13 @@ impl Iterator for Slices {
     type Item = Result<Checked<RecordBatch>, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let rest = self.rest.take()?;
+        let mut rest = self.rest.take()?;
+        if !std::mem::replace(&mut self.is_numbered, true) {
+            rest = match self.check.numbered(rest, self.first_row) {
+                Ok(rows) => rows,
+                Err(error) => return Some(Err(error)),
+            };
+        }
         Some(self.check.first(&rest, self.first_row).map(|rows| {
             let (done, all) = (rows.num_rows(), rest.num_rows());
             self.rest = (done < all).then(|| rest.slice(done, all - done));

@@ -29,6 +29,8 @@ use crate::tables::write::key_list::KeyList;
 use crate::tables::write::read_set::ReadSet;
 use crate::tables::write::row_check::Checked;
 
+mod events;
+
 /// What frame and header add to the body of an entry with rows.
 const ENVELOPE_BYTES_MAX: u64 = 512;
 /// Arrow bytes above which rows are not even tried in one entry.
@@ -61,6 +63,7 @@ pub(crate) struct TableWrite {
     /// The deleted keys, once they are staged.
     pub(super) key_upload: Option<Upload>,
     pub(crate) staged_rows: usize,
+    pub(crate) events: events::Events,
     /// The table and the schema that the parts name, once there are any.
     staged_as: Option<(DatasetKey, SchemaVersion)>,
 }
@@ -88,6 +91,7 @@ impl TableWrite {
             upload: Upload::new(tables, caller),
             key_upload: None,
             staged_rows: 0,
+            events: events::Events::default(),
             staged_as: None,
         }
     }
@@ -215,6 +219,7 @@ impl TableWrite {
         let Some(rows) = rows.joined()?.map(Checked::into_inner) else { return Ok(()) };
         self.confirm(tables).await?;
         self.admit(tables, std::slice::from_ref(&rows)).await?;
+        let is_large = !self.note_events(tables, &rows)? && is_large;
         tables.await_backlog().await?;
         let (dataset, schema_version) = match (self.staged_as, self.reservation.take()) {
             (Some(known), _) => known,
@@ -260,7 +265,8 @@ impl TableWrite {
         }
         self.stage(tables, Checked::stored(rows), false).await?;
         self.await_files().await?;
-        self.stage_keys(tables).await
+        self.stage_keys(tables).await?;
+        self.stage_runs(tables).await
     }
 
     /// Returns whether it deletes the keys of some rows and no others, as an upsert does.
@@ -324,6 +330,7 @@ impl TableWrite {
     pub(super) fn add_steps(&self, tables: &Tables, steps: &mut Vec<Step>) -> Result<(), Error> {
         let (dataset, schema_version) = (self.dataset(), self.target.record.schema_version);
         let ChangedRows { is_all, removed, is_copied, .. } = &self.changes;
+        steps.extend(self.stream_change(tables)?.map(|change| Step::Stream(dataset, change)));
         steps.extend(
             (*is_copied && tables.proposer.can_reserve()?).then_some(Step::CopyOnWrite(dataset)),
         );
@@ -356,12 +363,15 @@ impl TableWrite {
     /// Returns the added rows, if they are all in memory and the table loses rows only by key.
     pub(super) fn small_rows(&self) -> Option<&[RecordBatch]> {
         self.changes.rows.in_memory().filter(|_| {
-            self.staged_as.is_none() && self.key_upload.is_none() && !self.changes.loses_files()
+            self.staged_as.is_none()
+                && self.key_upload.is_none()
+                && !self.changes.loses_files()
+                && !self.events.is_expiry
         })
     }
 
-    /// Returns all keys and unique values that it changes, if they are few.
-    pub(super) fn written(&self) -> Option<KeySet> {
+    /// Returns all keys, unique values and streams that it changes, if they are few.
+    pub(super) fn written(&self, tables: &Tables) -> Option<KeySet> {
         let rows = self.small_rows().filter(|_| self.changes.hidden.len() <= WRITTEN_KEYS_MAX)?;
         let (dataset, unique) = (self.dataset(), self.rules.as_ref().filter(|it| it.has_unique()));
         let is_only_unique = unique.is_some()
@@ -373,6 +383,9 @@ impl TableWrite {
         };
         keys.extend(self.changes.hidden.iter());
         keys.extend(unique.map_or(Ok(Vec::new()), |rules| rules.values_in(rows)).ok()?);
+        if let Some(table) = self.streams(tables).ok()? {
+            keys.extend(table.runs(rows).ok()?.keys());
+        }
         Some(keys)
     }
 
@@ -406,9 +419,14 @@ impl TableWrite {
             return Ok(None);
         };
         let source = RowSource::Inline { rows: piece.rows, rows_bytes: piece.rows_bytes };
-        let command = match is_upsert {
-            true => RowWrite::Upsert(Upsert { dataset, schema_version, source }),
-            false => RowWrite::Append(Append { dataset, schema_version, source }),
+        let append = Append { dataset, schema_version, source };
+        let command = match self.streams(tables)? {
+            _ if is_upsert => RowWrite::Upsert(Upsert { dataset, schema_version, source }),
+            None => RowWrite::Append(append),
+            Some(table) => match self.inline_heads(&table, &rows)? {
+                Some(heads) => RowWrite::Events(append, heads),
+                None => return Ok(None),
+            },
         };
         Ok(Some((command, piece.body)))
     }

@@ -22,6 +22,7 @@ use super::{Entry, WriteSet};
 use crate::api::Caller;
 use crate::error::Error;
 use crate::log::routing::Route;
+use crate::log::targets::Target;
 use crate::tables::conflicts::Unchanged;
 use crate::tables::ddl::Tables;
 use crate::tables::upload::Upload;
@@ -102,12 +103,20 @@ impl Tables {
             return Ok(true);
         };
         let (uniques, mut written) = (UniqueValues::all(&constraints, &schema)?, Hashes::default());
+        let record = catalog::dataset(self.cx.view(), dataset, upto)?;
+        let table = record.map(|record| Target { record, schema: schema.clone() });
+        let streams = table.map(|it| it.streams(self.cx.view())).transpose()?.flatten();
         while let Some(batch) = changes.try_next().await? {
             if !has_only(&batch, &["insert", "delete"]) {
                 return Ok(true);
             }
             if !schema.key_columns.is_empty() {
                 written.extend(key_hashes(&schema, &batch)?);
+            }
+            if let Some(table) = &streams {
+                written.extend(
+                    table.prefixes(&batch, batch.num_rows())?.iter().map(|it| xxh3_128(it)),
+                );
             }
             for unique in &uniques {
                 written.extend(unique.present(&batch)?.iter().map(|value| xxh3_128(value)));

@@ -32,6 +32,24 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ..READ
     },
     Operation {
+        path: "/consumers/{name}/changes",
+        name: "followConsumer",
+        summary: "Streams the snapshot and the changes of a consumer's tables as server-sent events.",
+        headers: &[Parameter {
+            name: history::LAST_EVENT_ID,
+            kind: "string",
+            about: "The cursor to continue after. It overrides the query parameter.",
+        }],
+        parameters: &[Parameter {
+            name: "cursor",
+            kind: "string",
+            about: "The cursor to continue after. Default: the consumer's position.",
+        }],
+        gives: &[(200, &[plain(history::EVENT_STREAM)])],
+        call: |call| history::consumer_changes(call).boxed(),
+        ..READ
+    },
+    Operation {
         path: "/branches/{name}/diff",
         name: "diffBranch",
         summary: "Reports what a merge of a branch would do, and its conflicts.",

@@ -88,8 +88,9 @@ impl Binder<'_> {
         list: &[SelectItem],
         others: &Others,
     ) -> Result<Returned> {
-        let own = self.rows_as(&target.table, qualifier).scope;
+        let mut own = self.rows_as(&target.table, qualifier).scope;
         let row = own.columns.clone();
+        target.table.hidden.into_iter().for_each(|place| own.hide(place));
         self.level().scope = match others {
             Others::Before(others) => others.clone().beside(&own),
             Others::After { others, .. } => own.beside(others),
@@ -120,6 +121,10 @@ impl Binder<'_> {
             "a set-returning function in RETURNING",
         )])?;
         let read = ColumnSet::from_iter(items.iter().flat_map(|it| it.expr.columns()));
+        refuse(&[(
+            target.table.hidden.is_some_and(|place| read.contains(&row[place])),
+            "RETURNING _position, which an event gets only when it is committed,",
+        )])?;
         Ok(Returned { items, captured: &read - &row.iter().copied().collect(), row })
     }
 

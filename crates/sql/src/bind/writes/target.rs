@@ -19,7 +19,7 @@ pub(super) struct Target {
 
 /// The columns in parentheses after the table of an `INSERT`, or after `INSERT` in a `MERGE`.
 pub(super) struct ColumnList {
-    /// All columns, unless some are listed.
+    /// Those of `*`, unless some are listed.
     pub(super) fields: Vec<FieldRef>,
     pub(super) is_written: bool,
     /// Whether `OVERRIDING SYSTEM VALUE` follows.
@@ -70,7 +70,10 @@ impl Target {
             fields.push(field);
         }
         let is_written = !fields.is_empty();
-        let fields = if is_written { fields } else { self.table.schema.fields().to_vec() };
+        if !is_written {
+            fields = self.table.schema.fields().to_vec();
+            self.table.hidden.into_iter().for_each(|place| drop(fields.remove(place)));
+        }
         Ok(ColumnList { fields, is_written, overrides })
     }
 

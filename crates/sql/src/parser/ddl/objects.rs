@@ -90,6 +90,15 @@ pub enum ParsedDdl {
         if_exists: bool,
         clause: LayoutClause,
     },
+    Stream {
+        name: Vec<Ident>,
+        if_exists: bool,
+        settings: super::StreamSettings,
+    },
+    Consumer {
+        name: Ident,
+        change: super::ParsedConsumer,
+    },
 }
 
 /// Reads `CREATE SCHEMA` or `DROP SCHEMA`.
@@ -197,6 +206,10 @@ pub(crate) fn alter(words: &mut Cursor<'_>) -> Result<Option<Statement>, Error> 
         && let Some(clause) = LayoutClause::read_action(words)?
     {
         ParsedDdl::Layout { name, if_exists, clause }
+    } else if kind == ObjectKind::Table
+        && let Some(settings) = super::StreamSettings::read_action(words)?
+    {
+        ParsedDdl::Stream { name, if_exists, settings }
     } else if words.take_all(&["RENAME", "TO"]) {
         ParsedDdl::Rename { kind, name, if_exists, to: (None, Some(words.ident()?)) }
     } else if words.take_all(&["SET", "SCHEMA"]) {

@@ -45,6 +45,7 @@ pub struct ParsedTable {
 pub struct TableClauses {
     pub settings: Vec<PolicySetting>,
     pub bucket: Option<String>,
+    pub stream: super::StreamSettings,
     pub layout: Vec<LayoutClause>,
     /// False for `WITH NO DATA`.
     pub has_rows: bool,
@@ -108,6 +109,7 @@ pub(crate) fn create(tokens: &[TokenWithSpan], keyword: usize) -> Result<Option<
     let (words, count) = (&mut Cursor { tokens, at: keyword + 1 }, tokens.len());
     let Some(first) = skip_head(words) else { return Ok(None) };
     let (mut settings, mut layout, mut bucket) = (Vec::new(), Vec::<LayoutClause>::new(), None);
+    let mut stream = super::StreamSettings::default();
     loop {
         if let Some(clause) = LayoutClause::read(words)? {
             if layout.iter().any(|it| discriminant(it) == discriminant(&clause)) {
@@ -119,7 +121,10 @@ pub(crate) fn create(tokens: &[TokenWithSpan], keyword: usize) -> Result<Option<
             && words.take("WITH")
         {
             words.at += 1;
-            settings = words.list(|words| setting(words, &mut bucket))?;
+            settings = words.list(|words| match stream.read(words, true)? {
+                true => Ok(None),
+                false => setting(words, &mut bucket),
+            })?;
         } else {
             break;
         }
@@ -136,7 +141,8 @@ pub(crate) fn create(tokens: &[TokenWithSpan], keyword: usize) -> Result<Option<
     let rest = [&tokens[..first], &tokens[words.at..end]].concat();
     let Statement::CreateTable(mut table) = standard::statement(rest)? else { return Ok(None) };
     let settings = settings.into_iter().flatten().collect();
-    table.clauses = Some(TableClauses { settings, bucket, layout, has_rows: no_data.is_none() });
+    table.clauses =
+        Some(TableClauses { settings, bucket, stream, layout, has_rows: no_data.is_none() });
     Ok(Some(Statement::CreateTable(table)))
 }
 

@@ -110,7 +110,9 @@ fn yes_or_no(is_so: bool) -> &'static str {
 fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
     let mut all = Vec::new();
     for relation in relations.iter().filter(|it| it.has_rows()) {
-        for (place, field) in (1_i32..).zip(relation.columns.fields()) {
+        for (place, field) in
+            (1_i32..).zip(relation.columns.fields()).filter(|it| relation.lists(it.1))
+        {
             all.push((relation, place, field, relation.type_of(field)));
         }
     }

@@ -59,6 +59,8 @@ pub struct Relation {
     /// A table, a view, a sequence or an index, by the letter that Postgres has for it.
     pub kind: &'static str,
     pub(super) columns: SchemaRef,
+    /// The place of a column that is not listed, from zero.
+    pub(super) hidden: Option<usize>,
     /// Where its key columns stand, from one.
     pub(super) key: Vec<i16>,
     /// What rights on it are on; nothing for a table about the log.
@@ -165,6 +167,7 @@ impl Relation {
             namespace: namespace_oid(schema),
             kind,
             columns,
+            hidden: None,
             key: Vec::new(),
             object: None,
             indexes: Vec::new(),
@@ -201,6 +204,11 @@ impl Relation {
     /// Returns whether it is a table or a view.
     pub fn has_rows(&self) -> bool {
         matches!(self.kind, "r" | "v")
+    }
+
+    /// Returns whether the catalog lists one of its columns.
+    pub(super) fn lists(&self, column: &Field) -> bool {
+        self.hidden.is_none_or(|place| self.columns.field(place).name() != column.name())
     }
 
     /// Returns where those of some columns stand that it has, from one.
@@ -366,6 +374,7 @@ fn tables(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
         found.push(Relation {
             key: dataset.schema.key_columns.iter().map(place).collect(),
             indexes: secondary_indexes(&dataset, scope)?,
+            hidden: dataset.hidden_column(view)?,
             ..Relation::of_user(
                 (dataset.name(), Object::Dataset(key)),
                 (key.incarnation.0, columns),

@@ -213,7 +213,9 @@ fn attributes(
     };
     let mut all = Vec::new();
     for relation in relations {
-        for (number, field) in (1_i16..).zip(relation.columns.fields()) {
+        for (number, field) in
+            (1_i16..).zip(relation.columns.fields()).filter(|it| relation.lists(it.1))
+        {
             all.push((relation, number, field, relation.type_of(field).oid));
         }
     }

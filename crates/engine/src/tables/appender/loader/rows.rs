@@ -73,6 +73,10 @@ impl Loader {
     ) -> Result<(), Error> {
         self.appender.target().await?;
         let (mut slices, mut first) = (self.appender.complete(batch)?, 0);
+        if self.mode == super::LoadMode::Replace {
+            let tables = self.appender.tables.clone();
+            self.appender.target().await?.check_mutable(tables.cx.view())?;
+        }
         self.may_differ |= self.appender.varying.is_some();
         while let Some(mut rows) = slices.try_next().await? {
             if let Some(labels) = labels {
@@ -81,6 +85,7 @@ impl Loader {
                 rows = self.sift(rows, labels).await?;
             }
             self.appender.take_complete(rows.clone()).await?;
+            self.may_differ |= self.appender.is_numbered();
             if self.appender.waiting.is_empty() {
                 for earlier in &mut self.write.tables {
                     Box::pin(earlier.stand_by()).await?;

@@ -154,10 +154,18 @@ impl Member {
             None => None,
         };
         let is_append = |it: &TableWrite| !it.is_upsert && it.changes.hidden.is_empty();
-        let commutes = reads.keys.is_empty() && write.tables.iter().all(is_append);
+        let mut commutes = reads.keys.is_empty() && write.tables.iter().all(is_append);
+        for table in &write.tables {
+            let Some(streams) = table.streams(tables)? else { continue };
+            // A wrong version would have the commit rejected for all of its callers.
+            if !streams.follows_heads(tables.cx.view(), table.small_rows().unwrap_or_default()) {
+                return Ok(None);
+            }
+            commutes = false;
+        }
         let mut written = Vec::new();
         for table in write.tables.iter().filter(|_| !commutes) {
-            match table.written() {
+            match table.written(tables) {
                 Some(keys) => written.push(keys),
                 // Only all of such a table can be depended on.
                 None if table.target.schema.key_columns.is_empty() && !table.has_unique() => {}

@@ -1,0 +1,58 @@
+//! `stream_head(table, key..)`: the last version of a stream, even if its events are gone.
+
+use std::sync::Arc;
+
+use datafusion::logical_expr::ScalarUDF;
+
+use alluvium_rows::KeyEncoder;
+use alluvium_scan::scope::QueryScope;
+use alluvium_semantics::error::{Error, invalid, unsupported};
+use alluvium_semantics::functions::Plain;
+use alluvium_state_machine::catalog;
+use alluvium_types::Schema;
+use alluvium_types::limits::KEY_COLUMNS_MAX;
+
+use crate::name_lookup::TableOrView;
+use crate::view_sources::{argument, of_argument};
+
+/// Returns the function.
+pub fn stream_head(scope: &Arc<QueryScope>) -> ScalarUDF {
+    let scope = Arc::clone(scope);
+    let call = Plain::of_texts(("stream_head", 1..=KEY_COLUMNS_MAX), move |arguments| {
+        let Some(texts) = arguments.iter().copied().collect::<Option<Vec<&str>>>() else {
+            return Ok(None);
+        };
+        Ok(head(texts[0], &texts[1..], &scope)?.map(|it| it.to_string()))
+    });
+    call.returning(datafusion::arrow::datatypes::DataType::Int64).volatile().into()
+}
+
+/// Heads have no history, so this is the newest that the node has applied.
+fn head(name: &str, stream: &[&str], scope: &QueryScope) -> Result<Option<i64>, Error> {
+    let (view, relation) = (scope.sources.view.as_ref(), argument(name, scope)?);
+    if scope.within.is_some()
+        || relation.name().version.is_some()
+        || scope.default_index() < scope.at
+    {
+        return Err(unsupported("stream_head() in a view or with AS OF"));
+    }
+    let not_a_stream_table = || invalid(format!("{name:?} is not a stream table"));
+    let TableOrView::Dataset(table) = of_argument(&relation, scope.at, scope)?.found else {
+        return Err(not_a_stream_table());
+    };
+    let rules = catalog::stream_rules(view, table.key(), &table.schema)?;
+    let rules = rules.ok_or_else(not_a_stream_table)?;
+    let mut key_columns = table.schema.key_columns.clone();
+    key_columns.pop();
+    if key_columns.len() != stream.len() {
+        let columns = key_columns.join(", ");
+        return Err(invalid(format!("stream_head() needs a value for each of ({columns})")));
+    }
+    let prefix = match stream.is_empty() {
+        true => Vec::new(),
+        false => KeyEncoder::new(&Schema { key_columns, ..table.schema })
+            .and_then(|encoder| encoder.parse_texts(stream))
+            .map_err(|error| invalid(error.to_string()))?,
+    };
+    Ok(catalog::stream_head(view, &rules, rules.stream(&prefix))?.map(|it| it.last))
+}
