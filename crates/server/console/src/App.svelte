@@ -22,12 +22,14 @@
   import Sql from "./screens/Sql.svelte";
   import Statements from "./screens/Statements.svelte";
   import Storage from "./screens/Storage.svelte";
+  import Streams from "./screens/Streams.svelte";
   import Tables from "./screens/Tables.svelte";
 
   const SCREENS: { path: string; title: string; View: Component }[] = [
     { path: "overview", title: "Overview", View: Overview },
     { path: "cluster", title: "Cluster", View: Cluster },
     { path: "tables", title: "Tables", View: Tables },
+    { path: "streams", title: "Streams", View: Streams },
     { path: "log", title: "Log", View: Log },
     { path: "sql", title: "SQL", View: Sql },
     { path: "activity", title: "Activity", View: Activity },

@@ -33,7 +33,7 @@ test("an administrator manages users and views, and a user sees only what is gra
   await expect(ada.page.getByRole("rowheader")).toHaveText(["directory"]);
   await ada.page.getByRole("link", { name: "directory" }).click();
   await expect(ada.panel("Preview").getByRole("cell")).toHaveText(["1", "m***com"]);
-  for (const screen of ["Overview", "Cluster", "Log", "Activity", "Statements", "Storage", "Backups", "Connectors", "Access"]) {
+  for (const screen of ["Overview", "Cluster", "Streams", "Log", "Activity", "Statements", "Storage", "Backups", "Connectors", "Access"]) {
     await ada.go(screen);
     await expect(ada.page.getByText("Loading…")).toHaveCount(0);
     await expect(ada.page.getByRole("main")).not.toContainText(/staff|payroll|admin\b/);

@@ -94,20 +94,60 @@ export function textRows({ rows }: SqlResult): (string | undefined)[][] {
   return rows.map((row) => row.values.map((value) => value.text));
 }
 
+/** Sends a request to the HTTP API: a POST if it has a JSON body. Throws its error. */
+async function http(path: string, accept: string, { body, signal }: { body?: string; signal?: AbortSignal }): Promise<Response> {
+  const headers = addContext(new Headers({ accept }));
+  if (body !== undefined) headers.set("content-type", "application/json");
+  const response = await fetch(new URL(path, BASE_URL), {
+    method: body === undefined ? "GET" : "POST",
+    // Otherwise the browser asks for a password when the token has been revoked.
+    credentials: "omit",
+    // Otherwise a second tab's request for the same feed waits for the first to end.
+    cache: "no-store",
+    headers,
+    body,
+    signal,
+  });
+  if (response.ok) return response;
+  const problem: { detail?: string; hint?: string } = await response.json();
+  throw new Failure(problem.detail ?? response.statusText, problem.hint);
+}
+
+/**
+ * Follows a table or view after a cursor, or from now. Yields changes as JSON texts, with the cursor
+ * after them. It is `FollowChanges` as server-sent events, because the gRPC messages hold Arrow
+ * (ADR 0050). `EventSource` cannot send the credentials.
+ */
+export async function* followChanges(
+  name: string,
+  cursor: string | undefined,
+  signal: AbortSignal,
+): AsyncGenerator<{ cursor?: string; changes: string[] }> {
+  const query = cursor === undefined ? "" : `?cursor=${encodeURIComponent(cursor)}`;
+  const path = `catalog/datasets/by-name/${encodeURIComponent(name)}/changes${query}`;
+  const reader = (await http(path, "text/event-stream", { signal })).body?.pipeThrough(new TextDecoderStream()).getReader();
+  let partial = "";
+  for (let chunk = await reader?.read(); chunk?.value !== undefined; chunk = await reader?.read()) {
+    const events = (partial + chunk.value).split("\n\n");
+    partial = events.pop() ?? "";
+    const changes: string[] = [];
+    let failure: Failure | undefined;
+    for (const lines of events.map((event) => event.split("\n"))) {
+      const field = (prefix: string): string | undefined => lines.find((it) => it.startsWith(prefix))?.slice(prefix.length);
+      const data = field("data: ");
+      cursor = field("id: ") ?? cursor;
+      if (field("event: ") === "error") failure = new Failure(JSON.parse(data ?? "{}").detail);
+      else if (data !== undefined) changes.push(data);
+    }
+    yield { cursor, changes };
+    if (failure) throw failure;
+  }
+}
+
 /** Runs a query again through the HTTP API, which has no row limit, and saves its result. */
 export async function download(sql: string, index: bigint, format: "csv" | "parquet"): Promise<void> {
   const accept = format === "csv" ? "text/csv" : "application/vnd.apache.parquet";
-  const response = await fetch(new URL("query/sql", BASE_URL), {
-    method: "POST",
-    // Otherwise the browser asks for a password when the token has been revoked.
-    credentials: "omit",
-    headers: addContext(new Headers({ accept, "content-type": "application/json" })),
-    body: JSON.stringify({ sql, as_of: Number(index), local: true }),
-  });
-  if (!response.ok) {
-    const problem: { detail?: string; hint?: string } = await response.json();
-    throw new Failure(problem.detail ?? response.statusText, problem.hint);
-  }
+  const response = await http("query/sql", accept, { body: JSON.stringify({ sql, as_of: Number(index), local: true }) });
   const link = document.createElement("a");
   link.href = URL.createObjectURL(await response.blob());
   link.download = `result-${index}.${format}`;

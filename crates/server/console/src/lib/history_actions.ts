@@ -86,10 +86,11 @@ export function purge(name: string): Action {
   });
 }
 
-export function erase(name: string, columns: string[]): Action {
+/** A stream is a key without its version. */
+export function erase(name: string, columns: string[], what: "key" | "stream" = "key"): Action {
   const keys = (values: Values): { values: string[] }[] => [{ values: columns.map((_, at) => values(`key${at}`)) }];
   return {
-    title: `Erase a key from ${name}`,
+    title: `Erase a ${what} from ${name}`,
     explanation:
       "Removes its rows from all history and all files, on main and every branch, also in clones and dropped tables. Backups keep them. This cannot be undone.",
     verb: "Erase",

@@ -30,7 +30,9 @@
     columns.slice(offset, offset + PAGE).map(({ name, nullable }, at) => {
       const current = catalog.value?.columns.find((it) => it.name === name);
       const stored = details.columnTypes[offset + at];
-      const type = (isPast ? undefined : current?.type) ?? preview?.columns[offset + at]?.sqlType ?? stored;
+      // The preview lacks the `_position` of a stream table.
+      const previewed = preview?.columns.find((it) => it.name === name);
+      const type = (isPast ? undefined : current?.type) ?? previewed?.sqlType ?? stored;
       const generated = isPast ? undefined : current?.generated;
       return { name, nullable, type, stored, generated, comment: current?.comment ?? "" };
     }),

@@ -2,6 +2,7 @@
 <script lang="ts">
   import Ask from "../../components/Ask.svelte";
   import IndexPicker from "../../components/IndexPicker.svelte";
+  import LiveChanges from "../../components/LiveChanges.svelte";
   import Loaded from "../../components/Loaded.svelte";
   import LogList from "../../components/LogList.svelte";
   import Panel from "../../components/Panel.svelte";
@@ -14,7 +15,8 @@
   import { clone, erase } from "../../lib/history_actions";
   import { live } from "../../lib/live.svelte";
   import { Resource } from "../../lib/resource.svelte";
-  import { href, route } from "../../lib/route.svelte";
+  import { href, MAIN, route } from "../../lib/route.svelte";
+  import { streamCounts } from "../../lib/streams";
   import { compact, drop, expire, optimize, seal } from "../../lib/table_actions";
   import TableColumns from "./TableColumns.svelte";
   import TableFacts from "./TableFacts.svelte";
@@ -41,11 +43,16 @@
     index === undefined ? undefined : runSql(select, { asOf: index, local: true }, signal),
   );
   const catalog = new Resource(async (signal) => (index === undefined ? undefined : describe(name, signal)));
+  const isStreamTable = new Resource(async (signal) => {
+    const isListed = table && asOf === undefined && route.branch === MAIN && live.can(Role.READER);
+    return isListed && (await streamCounts(signal, name)).length > 0;
+  });
 </script>
 
 <div class="panel-head">
   <h2 class="title"><a href={href("tables", { at: asOf })}>All tables</a> / {name}</h2>
   <div class="controls">
+    {#if isStreamTable.value}<a href={href("streams", { name })}>Browse streams</a>{/if}
     <button onclick={() => details.reload()}>Refresh</button>
     {#if table && live.can(Role.WRITER)}<Ask text="Clone" action={clone(name, asOf)} />{/if}
     <!-- They act on the current table, which may be another one than that of the past. -->
@@ -61,6 +68,9 @@
       {/if}
       {#if live.can(Role.ADMIN) && table.keyColumns.length > 0}
         <Ask text="Erase" action={erase(name, table.keyColumns)} />
+        {#if isStreamTable.value && table.keyColumns.length > 1}
+          <Ask text="Erase stream" action={erase(name, table.keyColumns.slice(0, -1), "stream")} />
+        {/if}
       {/if}
     {/if}
   </div>
@@ -95,6 +105,7 @@
       {#snippet children(result)}{#if result}<ResultTable {result} empty="It has no rows at this index." />{/if}{/snippet}
     </Loaded>
   </Panel>
+  {#if asOf === undefined}<LiveChanges {name} />{/if}
   <TableColumns details={details.value} {catalog} preview={preview.value} isPast={asOf !== undefined} />
   {#if table}<TableStructure {table} details={details.value} fileOffset={Number(fileOffset)} />{/if}
 {/if}
