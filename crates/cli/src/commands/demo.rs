@@ -1,4 +1,5 @@
-//! `alluvium demo`: a tour of load, query, delete, crash and recovery on real flight data.
+//! `alluvium demo`: a tour of load, query, delete, crash and recovery on real flight data, and of
+//! a stream with a consumer.
 //!
 //! Every figure is measured, and a failed check ends the run. The only directory that it deletes is
 //! one that an earlier run created.
@@ -7,6 +8,7 @@ mod crash;
 mod files;
 mod lance;
 mod story;
+mod streams;
 
 use std::path::{Path, PathBuf};
 
@@ -60,6 +62,7 @@ pub(super) async fn run(arguments: &Demo, settings: &Settings) -> Result<(), Fai
     let told = Box::pin(async {
         compare_and_verify(&mut story, &backend, &before.digest).await?;
         lance::enable_and_read_back(&mut story, &backend).await?;
+        Box::pin(streams::append_and_consume(&mut story, &backend)).await?;
         // Last, because the postgresql dialect would enforce the key, which many flights share.
         if let (Some(dialect), Backend::Embedded(node)) = (arguments.dialect, &backend) {
             let statement = format!("ALTER SYSTEM SET dialect = '{}'", dialect.name());
