@@ -21,16 +21,21 @@ from ._errors import (
 
 # pyarrow and gRPC are imported while the node starts, which takes about as long.
 _LAZY = {
+    "Batch": "._consumer",
     "Change": "._changes",
     "ChangeFeed": "._changes",
+    "Consumer": "._consumer",
+    "ConsumerChange": "._consumer",
     "Lake": "._lake",
     "Result": "._result",
+    "Subscription": "._consumer",
     "Table": "._table",
     "Transaction": "._transaction",
 }
 
 if TYPE_CHECKING:
     from ._changes import Change, ChangeFeed
+    from ._consumer import Batch, Consumer, ConsumerChange, Subscription
     from ._lake import Lake
     from ._result import Result
     from ._table import Table
@@ -45,9 +50,12 @@ else:
 
 __all__ = [
     "AuthenticationError",
+    "Batch",
     "Change",
     "ChangeFeed",
     "ConflictError",
+    "Consumer",
+    "ConsumerChange",
     "DataError",
     "Error",
     "IntegrityError",
@@ -58,6 +66,7 @@ __all__ = [
     "ProgrammingError",
     "Result",
     "StaleVersionError",
+    "Subscription",
     "Table",
     "Transaction",
     "UnavailableError",

@@ -1,7 +1,8 @@
 """The change feed of a table."""
 
+import weakref
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import chain
 from typing import Any
@@ -46,29 +47,34 @@ class ChangeFeed(Iterator[Change]):
         # The rest of the last message, and the cursor after it.
         self._changes: deque[Change] = deque()
         self._next_cursor, self._is_closed = cursor, False
+        # Weak, so that dropping the messages cancels their call.
+        self._call: Callable[[], Any] = lambda: None
         self._messages = client.retry(self._open)
 
     def __next__(self) -> Change:
-        while not self._changes:
-            self.cursor = self._next_cursor
+        while self._is_closed or not (changes := self._changes):
+            if not self._is_closed:
+                self.cursor = self._next_cursor
             if self._is_closed or self._is_at_end():
                 self.close()
                 raise StopIteration
             self._receive()
-        change = self._changes.popleft()
+        change = changes.popleft()
         self.cursor = change.cursor
         return change
 
     def close(self) -> None:
-        """Ends the feed, as dropping it does."""
-        self._changes.clear()
-        self._messages, self._next_cursor, self._is_closed = iter(()), self.cursor, True
+        """Ends the feed, as dropping it does. That also ends the wait of another thread."""
+        self._is_closed, self._changes, self._messages = True, deque(), iter(())
+        if (call := self._call()) is not None:
+            call.cancel()
 
     def _open(self, connection: Connection) -> Iterator[Message]:
         request = {"name": self._table, "cursor": self.cursor}
         if self._where is not None:
             request["filter"] = self._where
-        messages = responses(connection.start("Lake/FollowChanges", request, self._branch, None))
+        call = connection.start("Lake/FollowChanges", request, self._branch, None)
+        self._call, messages = weakref.ref(call), responses(call)
         if (first := next(messages, None)) is None:
             raise UnavailableError("the server is stopping")
         if self._where is not None and not first.is_filtered:
@@ -81,6 +87,8 @@ class ChangeFeed(Iterator[Change]):
         try:
             message = next(messages)
         except (StopIteration, UnavailableError):
+            if self._is_closed:
+                return
             messages = self._client.retry(self._open)
             message = next(messages)
         changes = deque(changes_of(message.arrow_stream))

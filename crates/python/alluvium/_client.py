@@ -5,7 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import urlsplit
 
 import grpc
@@ -20,6 +20,9 @@ from ._errors import (
 )
 from ._protocol import Message, classes_of, responses
 from ._servers import Endpoint, Servers
+
+if TYPE_CHECKING:
+    from ._layout import Layout
 
 T = TypeVar("T")
 Fields = dict[str, Any]
@@ -101,6 +104,8 @@ class Client:
         self._connection = Connection(servers.next(), ca)
         # A session has one write at a time, so that no other ages its sequence number.
         self._idle_sessions: list[Session] = []
+        # Event tables by branch and name, each with the time until which it is used.
+        self.layouts: dict[tuple[str | None, str], tuple[float, Layout]] = {}
 
     @property
     def connection(self) -> Connection:

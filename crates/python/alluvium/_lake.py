@@ -1,15 +1,18 @@
-"""`Lake`: statements, writes, transactions and branches."""
+"""`Lake`: statements, writes, transactions, consumers and branches."""
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import chain
 from typing import Literal, Self
 from urllib.parse import quote
 
 from ._client import STATEMENTS, Client, Connection, Fields
 from ._connect import as_list
+from ._consumer import Consumer
 from ._errors import Error
+from ._events import Events
 from ._frames import Frame, encode_parameters
-from ._names import exact, no_rows_of, quoted
+from ._names import exact, literal, no_rows_of, quoted
 from ._protocol import Message, responses
 from ._result import Result, of_statement, statement_parts
 from ._table import Table
@@ -95,7 +98,8 @@ class Lake:
 
     def transaction(self, *, serializable: bool = False) -> Transaction:
         """Begins a transaction, by default with snapshot isolation."""
-        return self._client.retry(lambda it: Transaction(it, self._branch, serializable))
+        events = partial(Events, self, self._client, self._branch)
+        return self._client.retry(lambda it: Transaction(it, self._branch, serializable, events))
 
     def table(self, name: str) -> Table:
         """Returns a handle to a table, by its exact name. The table need not exist yet."""
@@ -104,6 +108,37 @@ class Lake:
     def tables(self) -> list[str]:
         listed = self._client.retry(lambda it: it.call("Lake/ListDatasets", {}, self._branch))
         return [table.name for table in listed.datasets]
+
+    def consumer(self, name: str) -> Consumer:
+        """Returns a handle to a consumer, by its exact name."""
+        return Consumer(self, self._client, self._branch, name)
+
+    def create_consumer(
+        self,
+        name: str,
+        tables: str | Sequence[str],
+        *,
+        snapshot: bool = False,
+        hold: str | None = None,
+        exist_ok: bool = False,
+    ) -> Consumer:
+        """Creates a named position in the changes of some tables, which starts now.
+
+        Args:
+            snapshot: Whether it first gets the rows that the tables have.
+            hold: How long a change that it has not processed is kept, as in `"30 days"`.
+            exist_ok: Leaves a consumer that has this name as it is.
+        """
+        if not (names := [quoted(exact(it)) for it in as_list(tables)]):
+            raise ValueError("a consumer needs at least one table")
+        settings = f"snapshot = '{'on' if snapshot else 'off'}'"
+        settings += "" if hold is None else f", hold = {literal(hold)}"
+        create = f"CREATE CONSUMER {'IF NOT EXISTS ' * exist_ok}{quoted(name)}"
+        self.sql(f"{create} FOR {', '.join(names)} WITH ({settings})")
+        return self.consumer(name)
+
+    def drop_consumer(self, name: str) -> None:
+        self.sql(f"DROP CONSUMER {quoted(name)}")
 
     def branch(self, name: str) -> "Lake":
         """Returns a handle to an existing branch, which is valid until this lake is closed."""

@@ -1,4 +1,4 @@
-"""Table names."""
+"""Names and texts in SQL."""
 
 
 def exact(name: str) -> str:
@@ -9,6 +9,11 @@ def exact(name: str) -> str:
 
 def quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
+
+
+def literal(text: str) -> str:
+    """For the places that take no parameter."""
+    return "'" + text.replace("'", "''") + "'"
 
 
 def no_rows_of(table: str) -> str:

@@ -1,25 +1,20 @@
 """`Table`: search, the change feed, streams of events, and the locations of the files."""
 
-import operator
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
-
-import pyarrow as pa
+from typing import TYPE_CHECKING, Literal, overload
 
 from ._changes import ChangeFeed
 from ._client import ACTOR, Client
 from ._connect import as_list
-from ._errors import ConflictError, IntegrityError, NotFoundError, StaleVersionError
-from ._frames import Frame, to_arrow
-from ._names import quoted
+from ._errors import NotFoundError
+from ._events import Events, Expected
+from ._frames import Frame
+from ._layout import Stream
 from ._protocol import Message, responses
 from ._result import Result, of_query
-from ._upload import upload
 
 if TYPE_CHECKING:
     from ._lake import Lake
-
-EVENT_KEY = ["stream", "version"]
 
 
 class Table:
@@ -84,57 +79,52 @@ class Table:
         end = None if follow else now
         return ChangeFeed(self._client, self._branch, self.name, start, end, where)
 
-    def version(self, stream: str) -> int:
-        """Returns the version of the last event of a stream, or 0 if it has none."""
-        if not isinstance(stream, str):
-            raise TypeError(f"the name of a stream is a str, not {type(stream).__name__}")
-        query = f"SELECT max(version) FROM {quoted(self.name)} WHERE stream = $1"
-        try:
-            return int(self._lake.sql(query, [stream]).scalar() or 0)
-        except NotFoundError:
-            return 0
+    def version(self, stream: Stream) -> int:
+        """Returns the head of a stream: the last version that it has had, or 0 if it is new."""
+        return self._events.version(stream)
 
-    def append(self, events: Frame, *, stream: str, expected_version: int) -> int:
+    @overload
+    def append(self, events: Frame, *, stream: Stream, expected_version: int) -> int: ...
+
+    @overload
+    def append(
+        self, events: Frame, *, stream: Stream, expected_version: Literal["any"]
+    ) -> None: ...
+
+    def append(self, events: Frame, *, stream: Stream, expected_version: Expected) -> int | None:
         """Appends events to a stream atomically, and returns its new version.
 
-        The rows get the columns `stream` and `version`, which are the table's enforced key.
+        The rows get the table's key columns. A missing table is created as a stream table with the
+        key `(stream, version)`.
+
+        Args:
+            stream: The value of the key column before the version, or a tuple for several.
+            expected_version: The stream's head. With `"any"`, the events follow whichever it has,
+                and nothing is returned.
 
         Raises:
             StaleVersionError: The stream is at another version, and nothing was written.
         """
-        rows, expected = pa.table(to_arrow(events)), operator.index(expected_version)
-        if {name.lower() for name in rows.column_names} & set(EVENT_KEY):
-            raise ValueError("events cannot have a column named stream or version")
-        # The key refuses a version that is taken, but not one that would leave a gap.
-        self._expect(stream, expected)
-        if not len(rows):
-            return expected
-        versions = range(expected + 1, expected + 1 + len(rows))
-        rows = rows.add_column(0, "stream", pa.repeat(pa.scalar(stream, pa.string()), len(rows)))
-        rows = rows.add_column(1, "version", pa.array(versions, pa.int64()))
-        try:
-            upload(
-                self._client,
-                self._branch,
-                self.name,
-                rows,
-                mode="append",
-                key=EVENT_KEY,
-                enforce_key=True,
-            )
-        except (IntegrityError, ConflictError):
-            self._expect(stream, expected)
-            raise
-        return versions[-1]
+        return self._events.append(events, stream, expected_version)
 
-    def _expect(self, stream: str, expected: int) -> None:
-        if (actual := self.version(stream)) != expected:
-            if actual == 0:
-                # Raises `NotFoundError` after a rename or a drop, where no retry would help.
-                self._call("Lake/GetDataset")
-            error = StaleVersionError(f"stream {stream!r} is at version {actual}, not {expected}")
-            error.actual_version = actual
-            raise error from None
+    def read(
+        self,
+        stream: Stream,
+        *,
+        after: int | None = None,
+        limit: int | None = None,
+        reverse: bool = False,
+    ) -> Result:
+        """Returns a stream's events above a version, oldest first or with `reverse` newest."""
+        return self._events.read(stream, after, limit, reverse)
+
+    def read_all(self, *, after: int = 0, limit: int | None = None) -> Result:
+        """Returns the events of all streams above a `_position`, in commit order."""
+        return self._events.read_all(after, limit)
+
+    @property
+    def _events(self) -> Events:
+        return Events(self._lake, self._client, self._branch, self.name)
 
     def seal(self) -> None:
         """Writes the rows that are only in the log to data files, for outside readers."""

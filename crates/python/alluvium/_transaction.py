@@ -2,13 +2,20 @@
 
 import threading
 import weakref
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
 from typing import Self
 
+import pyarrow as pa
+
 from ._client import ACTOR, STATEMENTS, Connection, Fields
-from ._errors import Error, ProgrammingError, UnavailableError, unrepeatable
+from ._consumer import Batch
+from ._errors import Error, IntegrityError, ProgrammingError, UnavailableError, unrepeatable
+from ._events import Events, Expected, checked, keyed
 from ._frames import Frame, chunks_of, encode_parameters, to_arrow
-from ._names import exact, no_rows_of
+from ._layout import Stream
+from ._names import exact, literal, no_rows_of, quoted
 from ._protocol import responses
 from ._result import Result, of_statement, statement_parts
 from ._upload import RequestStream
@@ -21,8 +28,17 @@ class Transaction:
         index: The log index of the commit; `None` until then.
     """
 
-    def __init__(self, connection: Connection, branch: str | None, serializable: bool) -> None:
+    def __init__(
+        self,
+        connection: Connection,
+        branch: str | None,
+        serializable: bool,
+        events: Callable[[str], Events],
+    ) -> None:
         self.index: int | None = None
+        self._events = events
+        # For each stream, the check of the head that the first append to it has expected.
+        self._expectations: dict[tuple[str, str], Callable[[], None]] = {}
         self._requests = RequestStream(connection, STATEMENTS, branch)
         self._responses = responses(self._requests.call)
         self._end = weakref.finalize(self, self._requests.close)
@@ -60,12 +76,54 @@ class Transaction:
             self._end()
             raise
 
+    def append_events(
+        self, table: str, events: Frame, *, stream: Stream, expected_version: Expected
+    ) -> None:
+        """As `Table.append`, for an existing stream table. A failure rolls the transaction back.
+
+        Raises:
+            StaleVersionError: The stream is at another version. The commit can raise it too.
+        """
+        name = exact(table)
+        try:
+            target, expected = self._events(name), checked(expected_version)
+            if not (layout := target.layout()).is_stream_table:
+                (layout := target.describe()).require_stream_table(name, "append_events()")
+            rows = keyed(layout, pa.table(to_arrow(events)), stream, expected)
+        except BaseException:
+            self._end()
+            raise
+        if len(rows):
+            check = partial(target.expect, layout, stream, expected or 0)
+            key = (name, repr(layout.values_of(stream)))
+            self._expectations.setdefault(key, (lambda: None) if expected is None else check)
+            with self._reporting_stale_versions():
+                self.append(name, rows)
+
+    @contextmanager
+    def _reporting_stale_versions(self) -> Iterator[None]:
+        try:
+            yield
+        except IntegrityError:
+            for check in self._expectations.values():
+                check()
+            raise
+
+    def advance(self, batch: Batch) -> None:
+        """Moves a consumer past a batch that has been read, if this transaction commits.
+
+        Raises:
+            ConflictError: The consumer is not at the batch's start. The commit can raise it too.
+        """
+        start, end = literal(batch.start), literal(batch.cursor)
+        self.sql(f"ALTER CONSUMER {quoted(batch.consumer)} ADVANCE FROM {start} TO {end}")
+
     def commit(self) -> int:
         """Returns the log index of the commit."""
         try:
             if self._requests.call.done() and self._end.alive:
                 raise UnavailableError("the transaction lost its connection, and was rolled back")
-            with unrepeatable():
+            with self._reporting_stale_versions(), unrepeatable():
                 done = self._run({"sql": "COMMIT"})
         finally:
             self._end()

@@ -90,6 +90,23 @@ def test_writes_and_the_feed_survive_a_leader_change(nodes, monkeypatch):
             assert after == lake.table("e").version("a") == version + 1
 
 
+def test_events_and_a_subscription_survive_a_leader_change(nodes, monkeypatch):
+    with alluvium.connect([node["listening"] for node in nodes]) as lake:
+        events = lake.table("e")
+        events.append({"n": [1]}, stream="a", expected_version=0)
+        batches, seen = lake.create_consumer("c", "e", snapshot=True).subscribe(follow=True), []
+        for n, then in [(2, lambda: None), (3, nodes[0]["process"].kill)]:
+            lose_next_response(monkeypatch, then)
+            events.append({"n": [n]}, stream="a", expected_version="any")
+        while len(seen) < 3:
+            batch = next(batches)
+            with lake.transaction() as tx:
+                seen += [it.row["n"] for it in batch if it.kind == "insert"]
+                tx.advance(batch)
+        assert seen == [1, 2, 3] and events.version("a") == 3
+        assert list(lake.consumer("c").subscribe()) == []
+
+
 def test_an_unconfirmed_write_has_an_unknown_outcome(tmp_path, serve, monkeypatch):
     server = serve(tmp_path)
     with alluvium.connect(server["listening"], retry_timeout=0.2) as lake:
