@@ -100,6 +100,7 @@ async fn the_metrics_page_lists_what_a_cluster_exports() {
     node.put_bucket(&caller(), "cold", place, false).await.expect("adds the bucket");
     node.set_rescue(&caller(), Some("cold")).await.expect("sets the rescue bucket");
     register(node).await;
+    node.execute(&caller(), "CREATE CONSUMER c FOR t").await.expect("creates a consumer");
     query_text(node, "SELECT count(*) FROM t").await.expect("the query runs");
 
     with_ports(&three.nodes, false, async |servers| {
@@ -171,6 +172,9 @@ fn the_limits_page_has_the_values_of_the_public_constants() {
         ("Indexes of a table", types::INDEXES_MAX.into()),
         ("Search profiles", types::PROFILES_MAX as u128),
         ("Texts in one Embed request", server::EMBED_TEXTS_MAX as u128),
+        ("Consumers", types::CONSUMERS_MAX as u128),
+        ("Tables of a consumer", types::CONSUMER_TABLES_MAX as u128),
+        ("Streams that one write appends to", types::STREAMS_PER_WRITE_MAX as u128),
         ("Branches", types::BRANCHES_MAX as u128),
         ("Keys of an erasure", types::ERASURE_KEYS_MAX.into()),
         ("Views", types::VIEWS_MAX as u128),
