@@ -52,6 +52,7 @@ pub(crate) enum Command {
     Compact { name: String },
     Expire { name: String, floor: Option<LogIndex> },
     Drop { name: String },
+    Execute { sql: String },
 }
 
 impl Keys {
@@ -85,6 +86,7 @@ impl Command {
             Self::Compact { .. } => "Compact",
             Self::Expire { .. } => "Expire",
             Self::Drop { .. } => "Drop",
+            Self::Execute { .. } => "Execute",
         }
     }
 
@@ -103,6 +105,7 @@ impl Command {
             | Self::Evolve(_) => true,
             Self::Append { rows, .. } => rows.is_short(),
             Self::Tombstone { predicate, .. } => predicate.is_none(),
+            Self::Execute { .. } => false,
             // These wait for files.
             Self::Seal { .. } | Self::Compact { .. } | Self::Expire { .. } | Self::Drop { .. } => {
                 false
@@ -174,6 +177,11 @@ impl WriteRequest {
                 let floor = floor.map(|floor| floor.0);
                 let message = v1::ExpireRequest { caller, name: name.clone(), floor };
                 to.answer(lake.expire(to.request(message))).await?.into()
+            }
+            Command::Execute { sql } => {
+                let message = v1::ExecuteRequest { caller, sql: sql.clone() };
+                let done = to.answer(lake.execute(to.request(message))).await?;
+                v1::WriteResponse { index: done.index, count: done.count }.into()
             }
             Command::Drop { name } => {
                 to.answer(lake.drop(to.request(dataset(caller, name)))).await?.into()

@@ -56,11 +56,13 @@ mod read;
 mod retry;
 mod rows;
 mod session;
+mod streams;
 pub mod verdict;
 mod window;
 mod write;
 
 pub use alluvium_proto::v1;
+pub use alluvium_rows::event_stream::{EventStream, Expected};
 pub use alluvium_rows::{from_arrow, to_arrow, vector};
 pub use alluvium_types::{
     DataType, DatasetOptions, ErrorKind, Field, LogIndex, Schema, SchemaChange, Sequence,
@@ -77,4 +79,5 @@ pub use options::{Level, OnRetry, Options, QueryOptions, Retry, WriteOptions};
 pub use pending::Pending;
 pub use read::MemberChange;
 pub use rows::{BatchStream, BoxError, Rows};
+pub use streams::{Delivery, Subscription};
 pub use write::RegisterOptions;

@@ -259,7 +259,7 @@ impl Client {
         })
     }
 
-    async fn short<T, F>(
+    pub(crate) async fn short<T, F>(
         &self,
         name: &'static str,
         attempt: impl Fn(Attempt) -> F,

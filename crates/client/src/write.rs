@@ -217,6 +217,14 @@ impl Client {
         self.written(Command::Drop { name: name.to_owned() }, options).await
     }
 
+    /// Runs one statement that changes rows or definitions, without `RETURNING`.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] for an invalid statement; see [`Error`].
+    pub async fn execute(&self, sql: &str, options: WriteOptions) -> Result<Written, Error> {
+        self.written(Command::Execute { sql: sql.to_owned() }, options).await
+    }
+
     async fn registered(
         &self,
         command: Command,

@@ -135,7 +135,9 @@ impl Identity {
                     Step::Stream(dataset, StreamChange::Append(_)) => self.check_writer(*dataset),
                     Step::Stream(_, StreamChange::Disable | StreamChange::Expire) => self.check_role(Role::Admin),
                     // The transaction has checked whose consumer it is.
-                    Step::Consumer(_, ConsumerChange::Alter(_, ConsumerAction::Advance { .. })) => Ok(()),
+                    Step::Consumer(_, ConsumerChange::Alter(_, ConsumerAction::Advance { .. })) => {
+                        needs(self.rights.somewhere(Role::Writer), Role::Writer, "something")
+                    }
                     Step::Create(_)
                     | Step::Stream(..)
                     | Step::Consumer(..)

@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
+use arrow::array::{Array as _, ArrayRef, AsArray as _, Int64Array, StringArray};
+use arrow::datatypes::DataType;
+use arrow::error::ArrowError;
 use datafusion::logical_expr::ScalarUDF;
 
 use alluvium_rows::KeyEncoder;
+use alluvium_rows::cast::cast;
 use alluvium_scan::scope::QueryScope;
 use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_semantics::functions::Plain;
@@ -18,13 +22,27 @@ use crate::view_sources::{argument, of_argument};
 /// Returns the function.
 pub fn stream_head(scope: &Arc<QueryScope>) -> ScalarUDF {
     let scope = Arc::clone(scope);
-    let call = Plain::of_texts(("stream_head", 1..=KEY_COLUMNS_MAX), move |arguments| {
-        let Some(texts) = arguments.iter().copied().collect::<Option<Vec<&str>>>() else {
-            return Ok(None);
+    let call = Plain::new(("stream_head", 1..=KEY_COLUMNS_MAX), DataType::Int64, move |of, rows| {
+        let columns = of.iter().map(key_texts).collect::<Result<Vec<_>, _>>()?;
+        let one = |row: usize| {
+            let texts = columns.iter().map(|it| it.is_valid(row).then(|| it.value(row)));
+            let Some(texts) = texts.collect::<Option<Vec<&str>>>() else { return Ok(None) };
+            head(texts[0], &texts[1..], &scope)
         };
-        Ok(head(texts[0], &texts[1..], &scope)?.map(|it| it.to_string()))
+        Ok(Arc::new((0..rows).map(one).collect::<Result<Int64Array, Error>>()?))
     });
-    call.returning(datafusion::arrow::datatypes::DataType::Int64).volatile().into()
+    call.volatile().into()
+}
+
+/// Returns values as the text of a key has them, which is hexadecimal for bytes.
+fn key_texts(values: &ArrayRef) -> Result<StringArray, ArrowError> {
+    if !values.data_type().is_binary() {
+        return Ok(cast(values, &DataType::Utf8)?.as_string().clone());
+    }
+    let hex = |bytes: &[u8]| {
+        format!("0x{}", String::from_iter(bytes.iter().map(|it| format!("{it:02x}"))))
+    };
+    Ok(cast(values, &DataType::Binary)?.as_binary::<i32>().iter().map(|it| it.map(hex)).collect())
 }
 
 /// Heads have no history, so this is the newest that the node has applied.

@@ -121,7 +121,7 @@ fn decimal(text: &str, precision: u8, scale: i8) -> Option<ArrayRef> {
 }
 
 fn unhex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.strip_prefix("0x")?.as_bytes();
+    let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("\\x"))?.as_bytes();
     let value = |digit: u8| char::from(digit).to_digit(16).and_then(|d| u8::try_from(d).ok());
     let byte = |pair: &[u8]| match pair {
         [high, low] => Some(value(*high)? << 4 | value(*low)?),

@@ -24,6 +24,7 @@ mod adapt;
 pub mod cast;
 mod conform;
 mod error;
+pub mod event_stream;
 pub mod formatted;
 pub mod fuzz;
 mod ipc;

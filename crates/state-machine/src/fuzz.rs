@@ -91,6 +91,7 @@ pub fn record(bytes: &[u8]) -> bool {
     Table::from_byte(table).is_some_and(|table| is_value_of(table, value))
 }
 
+#[expect(clippy::too_many_lines, reason = "one line for each table")]
 fn is_value_of(table: Table, value: &[u8]) -> bool {
     match table {
         Table::Clock | Table::SessionCount => is_record::<u64>(table, value),

@@ -29,6 +29,7 @@ mod lance;
 mod lineage;
 mod maintenance;
 mod search;
+mod streams;
 
 pub use attested::written;
 
@@ -152,6 +153,9 @@ impl Workload {
         }
         if alluvium_types::codec::IDENTITY_FORMAT <= self.format && self.prng.one_in(20) {
             return Ok((self.constraint_change(view, dataset, index)?, Bytes::new()));
+        }
+        if alluvium_types::codec::DEPENDENCY_FORMAT <= self.format && self.prng.one_in(24) {
+            return self.stream_change(view, &record, index);
         }
         if LANCE <= self.format && self.prng.one_in(12) {
             return Ok((self.lance(dataset), Bytes::new()));

@@ -60,6 +60,11 @@ mod slow {
     }
 
     #[test]
+    fn streams() {
+        pytest(&["test_streams.py", "-k", "not quick"]);
+    }
+
+    #[test]
     fn memory() {
         pytest(&["test_memory.py", "-k", "not quick"]);
     }

@@ -12,6 +12,7 @@ mod differential;
 mod embedded;
 mod embeddings;
 mod erasure;
+mod event_store;
 mod export;
 mod failures;
 mod faults;

@@ -91,7 +91,7 @@ impl Node {
         Box::pin(self.subscriber().next_of_consumer(feed)).await
     }
 
-    fn subscriber(&self) -> Box<Subscriber> {
+    pub(super) fn subscriber(&self) -> Box<Subscriber> {
         let (parts, feeds) = (Arc::clone(&self.parts), Arc::clone(&self.parts.feeds));
         let system = Self { parts, proposer: self.proposer.as_system(), session: None }.executor();
         Box::new(Subscriber { feeds, client: self.executor(), system })

@@ -43,6 +43,7 @@ mod shutdown;
 mod sql;
 mod startup;
 mod status;
+mod streams;
 mod tables;
 mod users;
 

@@ -22,6 +22,7 @@ mod references;
 mod rows;
 mod sequences;
 mod sessions;
+mod streams;
 mod transactions;
 mod truncation;
 mod views;

@@ -44,7 +44,7 @@ mod verify;
 pub use alluvium_parquet::verify;
 pub use compact::{compact, erase};
 pub use context::{FileContext, LogSource, file_key, object_key, parquet_recipe, storage_digest};
-pub use deltas::read_delta;
+pub use deltas::{read_delta, read_table_delta};
 pub use error::{Error, LogError, Sums};
 pub use scrub::{ScrubReport, check_file, scrub};
 pub use seal::seal;

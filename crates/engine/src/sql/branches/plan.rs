@@ -285,6 +285,9 @@ impl<'a> Planner<'a> {
         let merged = self.target(dataset, self.at)?;
         let mut changes =
             self.compare_rows(branch.dataset, Some(dataset), &columns, &mut report).await?;
+        if changes.is_changed && merged.streams(&self.merged())?.is_some() {
+            report.conflict("changed on the branch, a stream table on main", None);
+        }
         report.summary.change = match (is_renamed, changes.is_truncated, is_altered) {
             (true, ..) => "renamed",
             (_, true, _) => "truncated",

@@ -65,7 +65,7 @@ impl Subscriber {
         }
         let until_ns = cx.clock.monotonic_ns() + IDLE_NS_MAX;
         loop {
-            let (cursor, _) = self.consumer(feed)?;
+            let (cursor, _) = self.consumer_of(feed)?;
             let at = cx.applied();
             let rows = match cursor.position.needs_snapshot {
                 true => Some(Box::pin(self.next_of_snapshot(feed, cursor)).await?),
@@ -89,16 +89,21 @@ impl Subscriber {
         }
     }
 
-    /// Returns the cursor of a feed and its consumer, if that still exists for the client.
-    fn consumer(&self, feed: &ConsumerFeed) -> Result<(ConsumerCursor, ConsumerRecord), Error> {
-        let (name, rights) = (&feed.name, &self.client.proposer.who.rights);
+    /// Returns the stored position of a consumer and its record, if it exists for the client.
+    pub(crate) fn consumer(&self, name: &str) -> Result<(ConsumerCursor, ConsumerRecord), Error> {
+        let rights = &self.client.proposer.who.rights;
         let found = catalog::consumer(self.cx().view(), name)?;
         let found =
             found.filter(|it| it.tables.iter().all(|it| rights.on_dataset(*it, Role::Reader)));
-        let missing = || Rejection::Definition(DefinitionFault::ConsumerNotFound(name.clone()));
+        let missing = || Rejection::Definition(DefinitionFault::ConsumerNotFound(name.to_owned()));
         let found = found.ok_or_else(|| Error::Rejected(missing()))?;
-        let own = ConsumerCursor::of(self.cx().cluster_id(), name, &found);
-        Ok((feed.cursor.unwrap_or(own).check(own, name)?, found))
+        Ok((ConsumerCursor::of(self.cx().cluster_id(), name, &found), found))
+    }
+
+    /// As [`Self::consumer`], with the cursor of a feed.
+    fn consumer_of(&self, feed: &ConsumerFeed) -> Result<(ConsumerCursor, ConsumerRecord), Error> {
+        let (own, record) = self.consumer(&feed.name)?;
+        Ok((feed.cursor.unwrap_or(own).check(own, &feed.name)?, record))
     }
 
     async fn start_consumer(&self, feed: &mut ConsumerFeed) -> Result<(), Error> {
@@ -107,7 +112,7 @@ impl Subscriber {
             return Err(alluvium_query::Error::NotSupported { what }.into());
         }
         let newest = self.client.proposer.linearizable().await?;
-        let (cursor, consumer) = self.consumer(feed)?;
+        let (cursor, consumer) = self.consumer_of(feed)?;
         let (index, high) = (cursor.position.index, newest.max(self.cx().applied()));
         if high < index || index < consumer.created_at {
             return Err(Error::IndexOutOfRange { index, low: consumer.created_at, high });
