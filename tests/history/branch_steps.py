@@ -16,7 +16,7 @@ def create_branch(trial: Trial, s: Step):
     trial.execute(MAIN, f"CREATE BRANCH {name}")
     schemas = frozenset(model.schemas(MAIN))
     model.branches[name] = Branch(schemas, dict.fromkeys(schemas, True))
-    for table in model.live(MAIN).values():
+    for table in model.listed(MAIN).values():
         clone = model.clone(table, name, table.now)
         clone.origin, clone.writes_of_origin = table, table.writes
 
@@ -31,7 +31,7 @@ def on_a_branch(trial: Trial, s: Step) -> Step:
 def forget_branch(trial: Trial, s: Step) -> None:
     """A later branch of the same name is another one."""
     model = trial.model
-    for table in model.tables:
+    for table in model.tables + model.event_tables:
         if table.branch == s.branch:
             model.drop(table, s.number)
             table.branch = f"{s.branch}, until step {s.number}"

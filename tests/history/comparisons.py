@@ -8,7 +8,7 @@ from lake import Mismatch
 from model import FIRST, MAIN, Column, Row, Table, View, bag, plain
 from resolution import Found, Past, allowed, feed_after, if_permitted, read_table, read_view
 from row_steps import literal
-from steps import Step, comparison, need
+from steps import KEYS, Step, comparison, need
 from trial import Trial
 
 TYPES = {"INT": "int32", "BIGINT": "int64", "TEXT": "utf8", "DATE": "date32"}
@@ -31,23 +31,22 @@ def compare_catalog(trial: Trial, branch: str, listed: list[dict] | None = None)
     trial.counts["comparisons", "catalog"] += 1
     if listed is None:
         listed = trial.lake.get("/catalog/datasets", branch)["datasets"]
-    tables = trial.model.live(branch)
+    tables = trial.model.listed(branch)
     check_equal(f"tables of {branch}", sorted(it["name"] for it in listed), sorted(tables))
     for found in listed:
         table = tables[found["name"]]
         columns = [(it["name"], it["type"]) for it in found["columns"]]
         expected = [(it.name, TYPES[it.type]) for it in table.now.columns]
-        key = [table.now.by_id(table.now.key).name] if table.now.has_key else []
         check_equal(
             "definition",
             (branch, table.name, columns, found["key_columns"], found["lance"]),
-            (branch, table.name, expected, key, table.has_lance),
+            (branch, table.name, expected, table.now.key_names, table.has_lance),
         )
 
 
 def compare_users(trial: Trial) -> None:
     trial.counts["comparisons", "grants"] += 1
-    targets = [*trial.model.live(MAIN).values(), *trial.model.views.values()]
+    targets = [*trial.model.listed(MAIN).values(), *trial.model.views.values()]
     found = {
         user["name"]: (user["role"], {it["on"]: it["role"] for it in user["grants"]})
         for user in trial.lake.get("/access/users")["users"]
@@ -65,8 +64,41 @@ def compare_users(trial: Trial) -> None:
 
 def compare_rows(trial: Trial, table: Table) -> None:
     trial.counts["comparisons", "rows"] += 1
-    result = trial.lake.query(table.branch, f"SELECT * FROM {table.name}")
-    check_rows("rows", result, table.now.columns, table.now.rows)
+    items, columns = table.now.select_list
+    result = trial.lake.query(table.branch, f"SELECT {items} FROM {table.name}")
+    check_rows("rows", result, columns, table.now.rows)
+    if table in trial.model.event_tables and table.branch == MAIN:
+        compare_heads(trial, table)
+
+
+def compare_heads(trial: Trial, table: Table) -> None:
+    trial.counts["comparisons", "heads"] += 1
+    state, columns = table.now, "streams, last_position, first_version"
+    query = f"SELECT {columns} FROM system.stream_tables WHERE dataset = '{table.name}'"
+    counts = len(state.heads), state.last_position, "any" if state.is_start_free else "1"
+    check_equal("stream table", trial.lake.query(MAIN, query)[1], [counts] * state.is_stream)
+    if state.is_stream:
+        calls = ", ".join(f"stream_head('{table.name}', {it}) AS head{it}" for it in KEYS)
+        expected = tuple(state.heads.get(it) for it in KEYS)
+        check_equal("heads", trial.lake.query(MAIN, f"SELECT {calls}")[1], [expected])
+
+
+def compare_consumers(trial: Trial) -> None:
+    trial.counts["comparisons", "consumers"] += 1
+    columns = "name, tables, index, needs_snapshot, nullif(owner, 'admin') AS owner, expired"
+    query = f"SELECT {columns} FROM system.consumers"
+    expected = [
+        (
+            name,
+            ", ".join(table.name for table in it.tables),
+            it.index,
+            it.needs_snapshot,
+            it.owner and it.owner.name,
+            False,
+        )
+        for name, it in sorted(trial.model.named_consumers.items())
+    ]
+    check_equal("consumers", sorted(trial.lake.query(MAIN, query)[1]), expected)
 
 
 def compare_annotations(trial: Trial, table: Table) -> None:
@@ -126,9 +158,10 @@ def compare_schemas(trial: Trial, branch: str) -> None:
 
 def compare_all(trial: Trial) -> None:
     compare_users(trial)
+    compare_consumers(trial)
     for branch in trial.model.branches:
         compare_catalog(trial, branch)
-        for table in trial.model.live(branch).values():
+        for table in trial.model.listed(branch).values():
             compare_rows(trial, table)
 
 
@@ -211,7 +244,7 @@ def view_with_search_path(trial: Trial, s: Step):
 def listing(trial: Trial, s: Step):
     user = need(trial.model.users.get(s.user))
     found = sorted(it["name"] for it in trial.lake.get("/catalog/datasets", MAIN, user)["datasets"])
-    readable = (name for name, it in trial.model.live(MAIN).items() if user.can_read(it, MAIN))
+    readable = (name for name, it in trial.model.listed(MAIN).items() if user.can_read(it, MAIN))
     check_equal(f"tables listed for {user.name}", found, sorted(readable))
 
 

@@ -123,7 +123,7 @@ def expired(state: State) -> set[str]:
 @step(1.5, "limits")
 def run_ttl(trial: Trial, _s: Step):
     """The job is paused in all other steps. It deletes no row of a branch, or of a plain clone."""
-    lake, tables = trial.lake, trial.model.live(MAIN).values()
+    lake, tables = trial.lake, trial.model.listed(MAIN).values()
     tables = need([it for it in tables if expired(it.now)])
 
     def is_done(table: Table) -> bool:

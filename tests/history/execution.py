@@ -9,7 +9,9 @@ from pathlib import Path
 
 import branch_steps  # noqa: F401 - each of these modules registers its steps
 import constraint_steps  # noqa: F401
+import consumer_steps  # noqa: F401
 import definition_steps  # noqa: F401
+import stream_steps  # noqa: F401
 import table_steps  # noqa: F401
 import user_steps  # noqa: F401
 from comparisons import compare_all, compare_catalog, compare_limits, compare_rows, compare_users
@@ -24,6 +26,10 @@ from trial import Trial
 COMPARISONS_PER_STEP = 2
 # How often a kind gets new fields before another kind is chosen.
 TRIES_PER_KIND = 6
+
+
+def is_changed(table: Table) -> bool:
+    return not table.history or table.history[-1][1] != table.now
 
 
 def has_new_limits(table: Table) -> bool:
@@ -109,9 +115,10 @@ class Execution:
         return True
 
     def compare_changes(self, trial: Trial, step: Step) -> None:
-        changed = [it for it in trial.model.tables if not it.history or it.history[-1][1] != it.now]
+        changed = list(filter(is_changed, trial.model.tables))
         limited = [it for it in changed if it.is_live and has_new_limits(it)]
         self.recent = [(it.branch, it.name) for it in changed] or self.recent
+        changed += filter(is_changed, trial.model.event_tables)
         close_streams(trial, only_dropped=True)
         compare_catalog(trial, MAIN, trial.record(step.number))
         for table in limited:

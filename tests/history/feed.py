@@ -11,11 +11,11 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import closing, suppress
 from urllib.parse import quote
 
 from lake import WAIT_SECONDS, Lake, Mismatch, Refused, error_of
-from model import Column, Consumer, Model, Row, Table, bag, plain, project
+from model import MAIN, Column, Consumer, Model, Row, Table, User, bag, plain, project
 from resolution import (
     Found,
     allowed,
@@ -83,12 +83,10 @@ def changes(trial: Trial, s: Step):
 class Stream:
     """Server-sent events. A thread receives them while other steps run."""
 
-    def __init__(self, lake: Lake, consumer: Consumer):
-        path = f"/catalog/datasets/by-name/{consumer.name}/changes?cursor={quote(consumer.cursor)}"
-        path += f"&where={quote(consumer.where)}" if consumer.where else ""
-        lake.note(consumer.branch, None, f"GET {path}")
+    def __init__(self, lake: Lake, path: str, branch: str = MAIN, user: User | None = None):
+        lake.note(branch, user, f"GET {path}")
         self.connection, self.events = lake.node.connect(), queue.SimpleQueue()
-        self.connection.request("GET", path, headers=lake.headers(consumer.branch, None))
+        self.connection.request("GET", path, headers=lake.headers(branch, user))
         self.socket, response = self.connection.sock, self.connection.getresponse()
         if response.status != 200:
             problem = json.loads(response.read())
@@ -123,6 +121,18 @@ class Stream:
             self.socket.shutdown(socket.SHUT_RDWR)
         self.thread.join()
         self.connection.close()
+
+
+def read_consumer(lake: Lake, name: str, user: User | None = None) -> tuple[list[dict], str]:
+    """Returns all changes of a named consumer, and the cursor of the idle message after them."""
+    changes = []
+    with closing(Stream(lake, f"/consumers/{name}/changes", MAIN, user)) as stream:
+        while "data" in (event := stream.next()):
+            lake.log(f"-- {event['data']}")
+            changes.append(json.loads(event["data"]))
+            if changes[-1]["_cursor"] != event.get("id"):
+                raise Mismatch("feed", f"the ID of an event is not its cursor: {event}")
+    return changes, event["id"]
 
 
 def close_streams(trial: Trial, only_dropped: bool = False) -> None:
@@ -228,7 +238,10 @@ def advance(trial: Trial, s: Step, number: int, found: Found | None) -> None:
 
     def read():
         if number not in trial.streams:
-            trial.streams[number] = Stream(trial.lake, consumer)
+            path = f"/catalog/datasets/by-name/{consumer.name}/changes"
+            path += f"?cursor={quote(consumer.cursor)}"
+            path += f"&where={quote(consumer.where)}" if consumer.where else ""
+            trial.streams[number] = Stream(trial.lake, path, consumer.branch)
         if found is None:
             return trial.streams[number].next()
         limit = len(s.keys) if s.one_in(3, "some") else -1

@@ -13,6 +13,8 @@ LIMIT = "change_key|convert_column|set_length|set_or_drop_not_null|add_constrain
 LIMIT += "|set_or_reset_ttl"
 WRITE = "insert|update|upsert|load"
 MOVE = "rename|exchange_names|rebuild"
+APPEND = "append_events|append_events_in_transaction"
+STORE = "seal_events|expire_events|alter_events|erase_events|run_ttl|restart"
 
 # A weight, a topic, and steps that mostly use the same table, column, view, user and tag.
 # `a|b` is either kind, and `@` marks a step on a branch. A step that does not apply is left out.
@@ -45,6 +47,18 @@ SCENARIOS = [
     (0.3, "keys", "change_key update|insert change_key erase"),
     (0.7, "views", "convert_column|widen_column create_view convert_column|widen_column"),
     (0.1, "history", f"back_up {EDIT} {MOVE} restore_backup"),
+    (1, "streams", f"create_events {APPEND} seal_events {APPEND} {STORE} {APPEND} {STORE}"),
+    (0.4, "streams", f"{APPEND} erase_events|run_ttl|alter_events {APPEND}"),
+    (0.4, "streams", f"{APPEND} clone_events|create_branch {APPEND} seal_events erase_events"),
+    (0.4, "streams", f"create_branch @{APPEND}|rewrite_events {APPEND} merge_branch"),
+    (0.5, "streams", f"create_events {APPEND} seal_events {APPEND} switch_stream {APPEND}"),
+    (0.3, "streams", f"switch_stream rewrite_events switch_stream switch_stream {APPEND}"),
+    (0.1, "streams", f"{APPEND} back_up {APPEND} restore_backup {APPEND}"),
+    (1, "consumers", f"create_consumer {EDIT} {APPEND} {EDIT} advance_consumer advance_consumer"),
+    (0.5, "consumers", f"create_consumer {WRITE} seal expire advance_consumer expire"),
+    (0.4, "consumers", f"create_consumer {LIMIT}|{MOVE} {WRITE} advance_consumer"),
+    (0.3, "consumers", f"create_consumer {WRITE} erase|erase_events advance_consumer"),
+    (0.2, "consumers", "create_consumer create_branch @drop merge_branch"),
 ]
 
 

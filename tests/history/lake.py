@@ -189,7 +189,7 @@ class Lake(ExitStack):
         token = f"{user.name}.{user.password}" if user else self.token
         return {"Authorization": f"Bearer {token}", "Alluvium-Branch": branch}
 
-    def send(self, method: str, path: str, body: dict | None, headers: dict[str, str]) -> dict:
+    def send(self, method: str, path: str, body: object, headers: dict[str, str]) -> dict:
         def attempt():
             connection = self.node.connection()
             content = None if body is None else json.dumps(body).encode()
@@ -211,7 +211,7 @@ class Lake(ExitStack):
     def get(self, path: str, branch: str = MAIN, user: User | None = None) -> dict:
         return self.send("GET", path, None, self.headers(branch, user))
 
-    def post(self, path: str, body: dict | None = None, branch: str = MAIN) -> dict:
+    def post(self, path: str, body: dict | list | None = None, branch: str = MAIN) -> dict:
         self.note(branch, None, f"POST {path} {json.dumps(body) if body else ''}")
         return self.send("POST", path, body or {}, self.headers(branch, None))
 

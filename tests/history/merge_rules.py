@@ -65,6 +65,8 @@ def plan_pair(model: Model, ours: Table, theirs: Table, merge: Merge) -> None:
         has_new_policy = theirs.has_retention != ours.has_retention
         if not is_same(theirs.now, base) or has_new_policy or model.views_of(theirs):
             raise Conflict(f"{theirs.name} was dropped on the branch, and changed on main")
+        if model.followers(theirs):
+            raise Conflict(f"{theirs.name} was dropped on the branch, and has a consumer")
         # Writes that had no effect, or were undone.
         merge.may_conflict |= theirs.writes != ours.writes_of_origin
         merge.dropped.append(theirs)

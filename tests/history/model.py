@@ -13,6 +13,8 @@ MAIN = "main"
 FIRST = 0
 # What a generated number adds to its source. No step writes one so large.
 OFFSET = 1_000_000
+# The IDs of the columns of an event table. Its first column names the stream.
+VERSION, BODY, DAY, POSITION = -1, -2, -3, -4
 
 # Values by column ID, without NULLs. A date is its ISO text. A row is never changed in place.
 Row = dict[int, int | str]
@@ -98,6 +100,15 @@ class State:
         return self.key is not None
 
     @property
+    def key_names(self) -> list[str]:
+        return [self.by_id(self.key).name] if self.has_key else []
+
+    @property
+    def select_list(self) -> tuple[str, tuple[Column, ...]]:
+        """The SQL that selects all columns, and their order in its result."""
+        return "*", self.columns
+
+    @property
     def limits(self) -> tuple:
         """The parts of the definition that decide which rows it can have."""
         columns = {(it.id, it.length, it.is_required) for it in self.columns}
@@ -178,6 +189,49 @@ class State:
 
     def without(self, values: Iterable, column_id: int = FIRST) -> "State":
         return replace(self, rows=tuple(it for it in self.rows if it.get(column_id) not in values))
+
+
+@dataclass(frozen=True)
+class EventState(State):
+    """An event table at one time: a stream table, or an ordinary one with the same key.
+
+    Its rows are in commit order, and each has a body of its own.
+    """
+
+    is_stream: bool = False
+    is_start_free: bool = False
+    # The last version of each stream. It is never changed in place.
+    heads: dict[int, int] = field(default_factory=dict)
+    last_position: int = 0
+
+    @property
+    def key_names(self) -> list[str]:
+        return [self.first.name, self.by_id(VERSION).name]
+
+    @property
+    def select_list(self) -> tuple[str, tuple[Column, ...]]:
+        columns = tuple(sorted(self.columns, key=lambda it: it.id == POSITION))
+        return "*, _position" if self.by_id(POSITION) else "*", columns
+
+    def appended(self, rows: Iterable[Row]) -> "EventState | None":
+        """Returns None if a version is wrong. An event without one gets the next."""
+        if not self.is_stream:
+            state = self.with_rows([*self.rows, *rows])
+            keys = {(it[FIRST], it[VERSION]) for it in state.rows if VERSION in it}
+            return state if len(keys) == len(state.rows) else None
+        heads, events = dict(self.heads), []
+        for position, row in enumerate(rows, self.last_position + 1):
+            following = heads.get(row[FIRST], 0) + 1
+            version = following if row.get(VERSION) is None else row[VERSION]
+            if version != following and (row[FIRST] in heads or not self.is_start_free):
+                return None
+            heads[row[FIRST]] = version
+            events.append(row | {VERSION: version, POSITION: position})
+        state = replace(self, heads=heads, last_position=self.last_position + len(events))
+        return state.with_rows([*self.rows, *events])
+
+    def as_ordinary(self) -> "EventState":
+        return replace(self, is_stream=False, is_start_free=False, heads={}, last_position=0)
 
 
 @dataclass(eq=False)
@@ -293,6 +347,21 @@ class Consumer:
     where: str | None = None
 
 
+@dataclass(eq=False)
+class NamedConsumer:
+    """One of `CREATE CONSUMER`, whose position the server keeps."""
+
+    name: str
+    tables: list[Table]
+    # None for the administrator, and once its creator is dropped.
+    owner: User | None
+    # Its position.
+    index: int
+    needs_snapshot: bool
+    # By table ID, the rows that the changes up to its position have built.
+    copies: dict[int, list[Row]]
+
+
 @dataclass
 class Branch:
     schemas_at_start: frozenset[str] = frozenset()
@@ -326,10 +395,13 @@ class Model:
         self.dialect = "alluvium"
         # Also those that were dropped or purged.
         self.tables: list[Table] = []
+        # Those with an `EventState`. They have their own steps, and no name is used twice.
+        self.event_tables: list[Table] = []
         self.branches = {MAIN: Branch()}
         self.views: dict[str, View] = {}
         self.users: dict[str, User] = {}
         self.consumers: dict[int, Consumer] = {}
+        self.named_consumers: dict[str, NamedConsumer] = {}
         self.tags: dict[str, int] = {}
         self.erasures: list[Erasure] = []
         # The values that the sequence has handed out.
@@ -347,6 +419,15 @@ class Model:
 
     def live(self, branch: str) -> dict[str, Table]:
         return {it.name: it for it in self.tables if it.branch == branch and it.is_live}
+
+    def live_events(self, branch: str) -> dict[str, Table]:
+        return {it.name: it for it in self.event_tables if it.branch == branch and it.is_live}
+
+    def listed(self, branch: str) -> dict[str, Table]:
+        return self.live(branch) | self.live_events(branch)
+
+    def followers(self, table: Table) -> list[NamedConsumer]:
+        return [it for it in self.named_consumers.values() if table in it.tables]
 
     def stored(self) -> list[Table]:
         return [it for it in self.tables if not it.is_purged]
@@ -426,8 +507,9 @@ class Model:
 
     def create(self, branch: str, state: State) -> Table:
         table_id = self.new_id()
-        self.tables.append(Table(table_id, branch, state, family=table_id))
-        return self.tables[-1]
+        tables = self.event_tables if isinstance(state, EventState) else self.tables
+        tables.append(Table(table_id, branch, state, family=table_id))
+        return tables[-1]
 
     def clone(self, source: Table, branch: str, state: State) -> Table:
         clone = self.create(branch, state)
@@ -440,6 +522,6 @@ class Model:
 
     def record(self, step_number: int, point: Point) -> None:
         self.points[step_number] = point
-        for table in self.tables:
+        for table in self.tables + self.event_tables:
             if not table.history or table.history[-1][1] != table.now:
                 table.history.append((point.index, table.now))

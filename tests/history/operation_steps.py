@@ -8,7 +8,7 @@ from comparisons import compare_all
 from erasure import verify_erasure
 from feed import close_streams
 from lake import Mismatch
-from model import MAIN
+from model import MAIN, Table
 from steps import Step, need, step
 from trial import Trial
 
@@ -31,13 +31,19 @@ def switch_dialect(trial: Trial, _s: Step):
 
 @step(1.5, "history")
 def expire(trial: Trial, s: Step):
-    table, index = trial.table(s), trial.point(s).index
+    expire_table(trial, trial.table(s), trial.point(s).index)
+
+
+def expire_table(trial: Trial, table: Table, index: int) -> None:
     need(max(table.created, table.floor) < index and not table.has_retention)
     is_tagged = any(table.created <= it < index for it in trial.model.tags.values())
     # A merge needs the state at which its branch started.
     is_held = is_tagged or table.origin is not None
+    if any(it.index < index for it in trial.model.followers(table)):
+        trial.counts["outcomes", "held by a consumer"] += 1
+        is_held = True
     path = f"/catalog/datasets/by-name/{table.name}/expire"
-    if trial.expect(not is_held, lambda: trial.lake.post(path, {"before": index}, s.branch)):
+    if trial.expect(not is_held, lambda: trial.lake.post(path, {"before": index}, table.branch)):
         table.floor = index
 
 

@@ -18,12 +18,13 @@ SCHEMAS = ["z1", "z2"]
 TAGS = ["g1", "g2"]
 VIEWS = ["v1", "v2"]
 USERS = ["ann", "bob"]
+NAMED_CONSUMERS = ["n1", "n2"]
 TTL = "TTL INTERVAL '2 seconds'"
 FORMS = ["index", "tag", "timestamp", "request"]
 
 # Each seed favors two topics, so that the steps of a feature meet often enough in a short run.
 TOPICS = ["names", "branches", "users", "feed", "erasure", "views", "columns", "files", "history"]
-TOPICS += ["keys", "limits"]
+TOPICS += ["keys", "limits", "streams", "consumers"]
 
 
 @dataclass(frozen=True)

@@ -117,7 +117,7 @@ def rebuild(trial: Trial, s: Step):
     """What dbt does: a new table takes the name, and the old one is renamed or dropped."""
     old = trial.table(s)
     need(is_in_public(s.table))
-    drops = s.flag and not trial.model.views_of(old)
+    drops = s.flag and not (trial.model.views_of(old) or trial.model.followers(old))
     need(drops or (is_in_public(s.other) and s.other not in trial.tables(s)))
     new, backup = build(trial, s, "tmp"), f"old{s.number}" if drops else s.other
     trial.transact(s.branch, renames((s.table, backup), ("tmp", s.table)))
@@ -134,7 +134,7 @@ def drop(trial: Trial, s: Step):
     views = trial.model.views_of(table)
     cascades = bool(views) and s.flag and s.branch == MAIN and not purges
     text = f"DROP TABLE {table.name}{' CASCADE' * cascades}{' PURGE' * purges}"
-    if trial.execute(s.branch, text, cascades or not views):
+    if trial.execute(s.branch, text, (cascades or not views) and not trial.model.followers(table)):
         trial.model.drop(table, s.number, purges)
         for view in views if cascades else []:
             del trial.model.views[view.name]

@@ -23,6 +23,9 @@ def drop_user(trial: Trial, s: Step):
     trial.execute(MAIN, f"DROP USER {user.name}")
     # Its views still refer to it.
     user.role, user.grants, user.schema_grants = None, {}, {}
+    for consumer in trial.model.named_consumers.values():
+        if consumer.owner is user:
+            consumer.owner = None
 
 
 @step(0.7, "users")

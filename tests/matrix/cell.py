@@ -11,7 +11,7 @@ from changes import TAKEN, Change
 from lake import Lake, Mismatch, Refused
 from model import MAIN, User
 from refusals import Refusal
-from table import TEXT, Row, Table, base, literal, typed
+from table import POSITION, TEXT, Row, Table, base, literal, typed
 
 # The numbers of rows. Those of `write` and of the probes follow.
 FIRST_ROWS, UPDATED, DELETED, OUTLIER = range(1, 5), 2, 4, 5
@@ -47,7 +47,7 @@ class Cell:
         self.is_change_first, self.is_sealed = is_first, is_sealed
         self.last_row = OUTLIER
         self.schemas: list[str] = []
-        # The statements that remove its views, tags and branches.
+        # The statements that remove its views, tags, branches and consumers.
         self.cleanup: list[str] = []
 
     def sql(self, text: str, branch: str = MAIN, user: User | None = None):
@@ -128,16 +128,19 @@ class Cell:
             after = after.plus(row)
         values = ", ".join(f"({', '.join(map(literal, row.values()))})" for row in rows)
         text = f"INSERT INTO {table} ({table.names(rows[0])}) VALUES {values}"
-        return after if self.attempt(refusals.of_rows(after), text, branch) else table
+        return after if self.attempt(refusals.of_insert(after, branch), text, branch) else table
 
     def update(self, table: Table, number: int, branch: str = MAIN) -> Table:
-        self.sql(f"UPDATE {table} SET visits = visits + 1 WHERE seq = {number}", branch)
-        rows = (it | {"visits": it["visits"] + (it["seq"] == number)} for it in table.rows)
-        return table.with_rows(rows)
+        text = f"UPDATE {table} SET visits = visits + 1 WHERE seq = {number}"
+        if not self.attempt(refusals.of_rewrite(table), text, branch):
+            return table
+        rows = (it | {"visits": it["visits"] + 1} for it in table.rows if it["seq"] == number)
+        return table.with_rows([*table.without(number).rows, *rows])
 
     def delete(self, table: Table, number: int, branch: str = MAIN) -> Table:
-        self.sql(f"DELETE FROM {table} WHERE seq = {number}", branch)
-        return table.without(number)
+        text = f"DELETE FROM {table} WHERE seq = {number}"
+        is_deleted = self.attempt(refusals.of_rewrite(table), text, branch)
+        return table.without(number) if is_deleted else table
 
     def append(self, table: Table, branch: str = MAIN) -> Table:
         return self.insert(table, table.row(self.next_row(), self.tag), branch=branch)
@@ -150,18 +153,25 @@ class Cell:
     def alter(self, table: Table, branch: str = MAIN, listed: list[Refusal] | None = None) -> Table:
         """Makes the change. Returns the table unchanged if that is refused."""
         first, *others = self.change.statements(table)
-        if not self.attempt(listed or [], first, branch):
+        after = self.change.apply(table)
+        if not self.attempt(listed or refusals.of_change(table, after, branch), first, branch):
             return table
         for text in others:
             self.sql(text, branch)
-        return self.change.apply(table)
+        return after
 
     def check_rows(self, table: Table, branch: str = MAIN, user: User | None = None) -> None:
         check_result(self.sql(f"SELECT * FROM {table}", branch, user), table)
+        if table.has_positions:
+            text = f"SELECT *, {POSITION} FROM {table}"
+            check_result(self.sql(text, branch, user), table.stored)
 
     def check_past(self, table: Table, *points: Past) -> None:
         for past in points:
             check_result(self.sql(f"SELECT * FROM {table} AS OF {past.index}"), past.table)
+            if past.table.has_positions:
+                text = f"SELECT *, {POSITION} FROM {table} AS OF {past.index}"
+                check_result(self.sql(text), past.table.stored)
 
     def check(self, table: Table) -> Table:
         """Compares a table's rows and definition, and tries rows that test each constraint."""
@@ -213,8 +223,11 @@ class Cell:
         check_equal("constraints", sorted(it for (it,) in self.sql(query)[1]), sorted(rules))
 
         query = f"SELECT cluster_by, ttl_column FROM system.clustering WHERE dataset = '{table}'"
-        layout = tuple(it and table.get(it).name for it in (table.cluster_by, table.ttl))
+        layout = table.names(table.cluster_by) or None, table.ttl and table.get(table.ttl).name
         check_equal("clustering and TTL", self.sql(query)[1], [layout] * any(layout))
+
+        query = f"SELECT last_position FROM system.stream_tables WHERE dataset = '{table}'"
+        check_equal("last position", self.sql(query)[1], [(table.last_position,)] * table.is_stream)
 
     def clean_up(self) -> None:
         """Keeps the catalog small: a branch clones all tables, and `pg_catalog` lists them."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
-from table import BIGINT, DOUBLE, INT, REFERENCED, TEXT, Row, Table, column
+from table import BIGINT, DOUBLE, INT, REFERENCED, STREAM, TEXT, Row, Table, column
 
 
 @dataclass(frozen=True)
@@ -36,6 +36,11 @@ def loosely_keyed(table: Table) -> Table:
 def constrained(table: Table) -> Table:
     """Constraints make each write several times slower, so only some changes start with them."""
     return table.constrain("once", "UNIQUE", "u").constrain("positive", "CHECK", "c")
+
+
+def versioned(table: Table) -> Table:
+    """As a stream table, it has a stream for each ordinary row."""
+    return table.with_key("id", "seq")
 
 
 def moved(table: Table) -> Table:
@@ -377,7 +382,7 @@ PROPERTIES = [
         "cluster",
         "Property::ClusterBy",
         f"{ALTER} CLUSTER BY (code)",
-        lambda t: replace(t, cluster_by="code"),
+        lambda t: replace(t, cluster_by=("code",)),
         subject="code",
     ),
     Change(
@@ -420,4 +425,26 @@ NAMES = [
     ),
 ]
 
-CHANGES = {it.name: it for it in COLUMNS + TYPES + KEYS + CONSTRAINTS + PROPERTIES + NAMES}
+STREAMS = [
+    Change(
+        "enable_stream",
+        "StreamChange::Enable",
+        f"{ALTER} SET ({STREAM})",
+        Table.as_stream,
+        subject="id",
+        setup=versioned,
+        outlier={"id": TAKEN},
+    ),
+    Change(
+        "disable_stream",
+        "StreamChange::Disable",
+        f"{ALTER} SET (stream = 'off')",
+        lambda t: replace(t, is_stream=False),
+        subject="id",
+        setup=lambda t: versioned(t).as_stream(),
+        outlier={"id": TAKEN},
+    ),
+]
+
+ALL = COLUMNS + TYPES + KEYS + CONSTRAINTS + PROPERTIES + NAMES + STREAMS
+CHANGES = {it.name: it for it in ALL}

@@ -15,10 +15,10 @@ from pathlib import Path
 
 import refusals
 from cell import OUTLIER, UPDATED, Cell, Past, check_bag, check_equal, check_result, plain
-from feed import Stream, apply, check_changes
+from feed import Stream, apply, check_changes, read_consumer
 from lake import Lake, Mismatch, poll
-from model import MAIN, Consumer, User
-from table import BIGINT, DATE, DOUBLE, INT, TEXT, Table, marker
+from model import MAIN, User
+from table import BIGINT, DATE, DOUBLE, INT, TEXT, Row, Table, marker
 from views import alter_under, check_feed, check_view, create_views
 
 FEATURES: dict[str, Callable] = {}
@@ -106,44 +106,82 @@ def check_lookup(cell: Cell, table: Table, past: Past) -> None:
 @feature
 def feed(cell: Cell, table: Table):
     table = alter_if(cell.is_change_first, cell, table)
-    with closing(Stream(cell.lake, Consumer(MAIN, str(table), None, "0", 0, []))) as stream:
+    path = f"/catalog/datasets/by-name/{table}/changes?cursor=0"
+    with closing(Stream(cell.lake, path)) as stream:
         table = alter_if(not cell.is_change_first, cell, table)
         after = cell.mark(table)
         table = cell.write(table)
-        check_stream(cell, stream, table)
+        check_stream(cell, stream, table.stored)
     start, now = Past(0, cell.early.table.with_rows([])), cell.mark(table)
     for since, until in [(start, cell.before), (start, now), (cell.before, now), (after, now)]:
         listed = refusals.of_changes(until.table, start.table if since is start else None)
         text = f"SELECT * FROM changes('{table}', {since.index}, {until.index})"
         if result := cell.attempt(listed, text):
             result = result[0], [plain(it) for it in result[1]]
-            check_changes(result, until.table.columns, since.table.rows, until.table.rows)
+            check_changes(result, until.table.stored.columns, since.table.rows, until.table.rows)
+
+
+def apply_change(rows: list[Row], change: dict, before: Past, table: Table) -> Row:
+    """Returns the row of a change, which has the columns of its time."""
+    then = before.table.stored if change["_index"] <= before.index else table
+    has_values = change["_change"] in ("insert", "delete")
+    row = {it.id: change[it.name] for it in then.columns if has_values}
+    apply(rows, change["_change"], row, then.columns)
+    return row
+
+
+def check_copy(kind: str, rows: list[Row], table: Table) -> None:
+    copy = Counter(tuple(row.get(it.id) for it in table.columns) for row in rows)
+    check_bag(kind, copy, table.bag())
 
 
 def check_stream(cell: Cell, stream: Stream, table: Table) -> None:
-    """Builds a copy of the table, up to its last row. Each change has the columns of its time."""
+    """Builds a copy of the table, up to its last row."""
     rows = []
 
     def has_last_row() -> bool:
         while "data" in (event := stream.next()):
             change = json.loads(event["data"])
             cell.lake.log(f"-- {change}")
-            then = cell.before.table if change["_index"] <= cell.before.index else table
-            has_values = change["_change"] in ("insert", "delete")
-            row = {it.id: change[it.name] for it in then.columns if has_values}
-            apply(rows, change["_change"], row, then.columns)
-            if row.get("seq") == cell.last_row:
+            if apply_change(rows, change, cell.before, table).get("seq") == cell.last_row:
                 return True
         return False
 
     poll("the stream has the last row", has_last_row)
-    copy = Counter(tuple(row.get(it.id) for it in table.columns) for row in rows)
-    check_bag("stream", copy, table.bag())
+    check_copy("stream", rows, table)
+
+
+@feature
+def consumer(cell: Cell, table: Table):
+    """It reads its snapshot only after the change and later writes, so it must hold history."""
+    name, rows = cell.tag, []
+    table = alter_if(cell.is_change_first, cell, table)
+    cell.sql(f"CREATE CONSUMER {name} FOR {table} WITH (snapshot = 'on')")
+    cell.cleanup.append(f"DROP CONSUMER IF EXISTS {name}")
+    created = cell.mark(table)
+    table = cell.write(alter_if(not cell.is_change_first, cell, table))
+    cell.sql(f"ALTER CONSUMER {name} SET (hold = '1 day')")
+    path, body = f"/catalog/datasets/by-name/{table}/expire", {"before": cell.mark(table).index}
+    cell.expect([refusals.HELD], lambda: cell.lake.post(path, body))
+    cell.attempt([refusals.FOLLOWED], f"DROP TABLE {table}")
+
+    changes, end = read_consumer(cell.lake, name)
+    for change in changes:
+        check_equal("_table", change["_table"], str(table))
+        apply_change(rows, change, created, table.stored)
+    check_copy("consumer", rows, table.stored)
+
+    ((start,),) = cell.sql(f"SELECT position FROM system.consumers WHERE name = '{name}'")[1]
+    for listed in ([], [refusals.CONSUMER_MOVED]):
+        cell.attempt(listed, f"ALTER CONSUMER {name} ADVANCE FROM '{start}' TO '{end}'")
+    cell.lake.post(path, body)
+    cell.sql(f"DROP CONSUMER {name}")
+    cell.check(table)
 
 
 def clone_of(cell: Cell, table: Table, suffix: str, past: Past | None = None) -> Table:
     """The clone has its source's name in another schema, and so the same constraint names."""
-    clone = replace(past.table if past else table, schema=cell.create_schema(suffix), ttl=None)
+    clone = (past.table if past else table).copy(cell.create_schema(suffix))
     clone = replace(clone, name=table.name)
     cell.sql(f"CREATE TABLE {clone} CLONE {table}" + (f" AS OF {past.index}" if past else ""))
     return clone
@@ -350,7 +388,7 @@ def table_from_backup(cell: Cell, table: Table):
     yield
     cell.batch.once("backup", lambda: lake.post("/backups", {"place": {"url": place.as_uri()}}))
     alter_if(not cell.is_change_first, cell, saved)
-    copy = replace(saved, schema=cell.create_schema("_copy"), ttl=None)
+    copy = saved.copy(cell.create_schema("_copy")).stored
     words = ["--table", saved, "--as", copy, "--connect", lake.node.url]
     lake.command("backup", "restore", place, *words)
     cell.check(copy)
@@ -366,9 +404,9 @@ def export(cell: Cell, table: Table, enable: Callable, read: Callable):
 
         content = poll("the reader has the last row", current)
         rows = [tuple(row.values()) for row in content.to_pylist()]
-        check_result((content.column_names, rows), table)
+        check_result((content.column_names, rows), table.stored)
         types = [str(it).removesuffix("_view") for it in content.schema.types]
-        check_equal("types", types, [ARROW_TYPES[it.type] for it in table.columns])
+        check_equal("types", types, [ARROW_TYPES[it.type] for it in table.stored.columns])
 
     if not cell.is_change_first:
         enable(table)

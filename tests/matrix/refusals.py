@@ -4,7 +4,9 @@ The rules compare definitions and rows. They name no change, so that they hold f
 """
 
 from dataclasses import dataclass
+from itertools import pairwise
 
+from model import MAIN
 from table import INT, WIDENINGS, Column, Table
 
 ALL: list["Refusal"] = []
@@ -29,6 +31,15 @@ NULL = Refusal("23502", "a row violates a NOT NULL")
 TOO_LONG = Refusal("22001", "a text exceeds the length of its column")
 OUT_OF_RANGE = Refusal("22023", "a number exceeds the type of its column")
 
+WRONG_VERSION = Refusal("23505", "an event does not follow the head of its stream")
+IMMUTABLE = Refusal("42809", "an update, a delete or RESTORE TABLE in a stream table")
+FROZEN = Refusal("42809", "an insert into a stream table on a branch")
+STREAM_ON_BRANCH = Refusal("0A000", "setting `stream` on a branch")
+
+CONSUMER_MOVED = Refusal("40001", "advancing a consumer from a position that it has left")
+FOLLOWED = Refusal("2BP01", "dropping a table that a consumer follows")
+HELD = Refusal("INVALID_ARGUMENT", "an expiry of history that a consumer holds")
+
 RESTORE_ACROSS_CONVERSION = Refusal("0A000", "RESTORE TABLE across a conversion of a type")
 CHANGES_ACROSS_REWRITE = Refusal("0A000", "changes() across a new key, type or NOT NULL")
 
@@ -42,6 +53,7 @@ MERGE_OF_RESHAPED = Refusal("42P07", "a merge across a new key, a conversion or 
 MERGE_OF_SHORTER = Refusal("42P07", "a merge of a shorter length")
 MERGE_OF_DROPPED = Refusal("42P07", "a merge of values in a column that the other side dropped")
 MERGE_OF_CONSTRAINT = Refusal("42P07", "a merge of a new constraint into a table with new writes")
+MERGE_INTO_STREAM = Refusal("42P07", "a merge of rows into a table that became a stream table")
 MERGE_OF_VIOLATION = Refusal("42P07", "a merge whose rows violate the merged definition")
 
 ERASURE_WITHOUT_KEY = Refusal("INVALID_ARGUMENT", "an erasure in a table without a key")
@@ -69,7 +81,29 @@ def of_rows(table: Table) -> list[Refusal]:
         (NULL, any(it.is_required and value is None for it, value in cells)),
         (TOO_LONG, any(it.length and len(value or "") > it.length for it, value in cells)),
         (OUT_OF_RANGE, any(it.type == INT and (value or 0) >= 2**31 for it, value in cells)),
+        (WRONG_VERSION, table.is_stream and has_gap(table)),
     )
+
+
+def has_gap(table: Table) -> bool:
+    streams: dict[tuple, list[int]] = {}
+    for row in table.rows:
+        *stream, version = (row[it] for it in table.key)
+        streams.setdefault(tuple(stream), []).append(version)
+    return any(a + 1 != b for versions in streams.values() for a, b in pairwise(versions))
+
+
+def of_insert(after: Table, branch: str) -> list[Refusal]:
+    return those((FROZEN, after.is_stream and branch != MAIN)) or of_rows(after)
+
+
+def of_rewrite(table: Table) -> list[Refusal]:
+    """For a write that changes or removes rows."""
+    return those((IMMUTABLE, table.is_stream))
+
+
+def of_change(before: Table, after: Table, branch: str) -> list[Refusal]:
+    return those((STREAM_ON_BRANCH, before.is_stream != after.is_stream and branch != MAIN))
 
 
 def common(old: Table, new: Table) -> list[tuple[Column, Column]]:
@@ -93,7 +127,7 @@ def can_read(new: Table, old: Table) -> bool:
 def of_restore(now: Table, past: Table) -> list[Refusal]:
     if any(is_converted(*it) for it in common(past, now)):
         return [RESTORE_ACROSS_CONVERSION]
-    return of_rows(now.with_rows(past.rows))
+    return of_rewrite(now) or of_rows(now.with_rows(past.rows))
 
 
 def of_changes(now: Table, written: Table | None) -> list[Refusal]:
@@ -136,6 +170,7 @@ def of_merge(base: Table, merged: Table, is_from_branch: bool, has_new_rows: boo
         ),
         (MERGE_OF_DROPPED, has_new_rows and len(pairs) < len(base.columns)),
         (MERGE_OF_CONSTRAINT, is_from_branch and has_new_rows and is_limited),
+        (MERGE_INTO_STREAM, has_new_rows and merged.is_stream and not base.is_stream),
     ) or those((MERGE_OF_VIOLATION, of_rows(merged)))
 
 

@@ -9,6 +9,8 @@ INT, BIGINT, DOUBLE, TEXT, DATE = "integer", "bigint", "double precision", "text
 WIDENINGS = {(INT, BIGINT), (INT, DOUBLE)}
 # The table that all foreign keys refer to.
 REFERENCED = "referenced"
+POSITION = "_position"
+STREAM = "stream = 'on', first_version = 'any'"
 
 # Values by column ID. A date is its ISO text.
 Row = dict[str, object]
@@ -52,9 +54,15 @@ class Table:
     is_enforced: bool
     constraints: tuple[Constraint, ...] = ()
     comment: str | None = None
-    cluster_by: str | None = None
+    cluster_by: tuple[str, ...] = ()
     ttl: str | None = None
+    # In commit order.
     rows: tuple[Row, ...] = ()
+    # A stream table lets each stream start at any version.
+    is_stream: bool = False
+    # Whether its rows have a `POSITION`, which is not among `columns`.
+    has_positions: bool = False
+    last_position: int = 0
 
     def __str__(self) -> str:
         return f"{self.schema}.{self.name}"
@@ -88,6 +96,22 @@ class Table:
             table = table.alter(column_id, is_required=True)
         return table
 
+    def as_stream(self) -> "Table":
+        """Its rows are appended again."""
+        table = replace(self, is_stream=True, has_positions=True, cluster_by=self.key, rows=())
+        for row in self.rows:
+            table = table.plus(row)
+        return table
+
+    def copy(self, schema: str) -> "Table":
+        return replace(self, schema=schema, ttl=None, is_stream=False)
+
+    @property
+    def stored(self) -> "Table":
+        """The table as the change feed and the files show it: with `POSITION` as a column."""
+        columns = self.columns + (column(POSITION, BIGINT),) * self.has_positions
+        return replace(self, columns=columns, has_positions=False)
+
     def constrain(self, name: str, kind: str, column_id: str) -> "Table":
         return replace(self, constraints=(*self.constraints, Constraint(name, kind, column_id)))
 
@@ -101,12 +125,15 @@ class Table:
             found = row.get(it.source or it.id)
             return found + 1 if it.source and found is not None else found
 
-        rows = tuple({it.id: value(row, it) for it in self.columns} for row in rows)
+        rows = tuple({it.id: value(row, it) for it in self.stored.columns} for row in rows)
         return replace(self, rows=rows)
 
     def plus(self, row: Row) -> "Table":
         """A column that the row lacks gets its default."""
-        return self.with_rows([*self.rows, {it.id: it.default for it in self.columns} | row])
+        table = replace(self, last_position=self.last_position + self.is_stream)
+        position = {POSITION: table.last_position if self.is_stream else None}
+        row = {it.id: it.default for it in self.columns} | row | position
+        return table.with_rows([*self.rows, row])
 
     def without(self, number: int) -> "Table":
         return self.with_rows(row for row in self.rows if row["seq"] != number)
@@ -117,7 +144,7 @@ class Table:
         for it in self.columns:
             # The first rows have the same values in `id` and `code`, in opposite orders.
             value = 10 * (5 - number if it.id == "code" and number < 5 else number) + 5
-            if it.default is None and not it.source:
+            if it.default is None and not it.source and it.id != POSITION:
                 row[it.id] = typed(value, it.type)
         return row | {"seq": number, "note": marker(tag, number)}
 
@@ -145,7 +172,8 @@ class Table:
             parts[-1] += "ENFORCED"
         parts += [f"CONSTRAINT {it.name} {self.rule(it)}" for it in self.constraints]
         ttl = f" TTL INTERVAL '100 years' ON {self.ttl}" * bool(self.ttl)
-        return f"CREATE TABLE {self} ({', '.join(parts)}){ttl} WITH (seal_after = 'off')"
+        settings = "seal_after = 'off'" + f", {STREAM}" * self.is_stream
+        return f"CREATE TABLE {self} ({', '.join(parts)}){ttl} WITH ({settings})"
 
 
 def marker(tag: str, number: int) -> str:

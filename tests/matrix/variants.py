@@ -7,9 +7,11 @@ from changes import CHANGES
 
 TYPES = Path(__file__).parents[2] / "crates" / "types" / "src"
 ENUMS = ["SchemaChange", "ColumnChange", "Property", "ConstraintKind", "Definition"]
+ENUMS += ["StreamChange", "ConsumerChange", "ConsumerAction"]
 
 CONDITION = "a condition of a transaction, which changes nothing"
 OF_A_VIEW = "defines or drops a view; the features `view` and `restricted_user` do that"
+OF_A_CONSUMER = "changes no table; the feature `consumer` does that"
 
 # The variants that need no row, each with the reason.
 EXEMPT = {
@@ -24,6 +26,14 @@ EXEMPT = {
     "Definition::CommentSchema": "no read of a table depends on the comment of its schema",
     "Definition::EnforceKeysByDefault": "changes no existing table",
     "Definition::SetDialect": "changes the whole cluster; the history model switches it",
+    "StreamChange::FreeStart": "affects only later streams; the history model switches it",
+    "StreamChange::Append": "a write, which every cell makes while its table is a stream table",
+    "StreamChange::Expire": "a write of the TTL job, which the history model runs",
+    "ConsumerChange::Create": OF_A_CONSUMER,
+    "ConsumerChange::Alter": OF_A_CONSUMER,
+    "ConsumerAction::Advance": OF_A_CONSUMER,
+    "ConsumerAction::SetHold": OF_A_CONSUMER,
+    "ConsumerAction::Drop": OF_A_CONSUMER,
 }
 
 
