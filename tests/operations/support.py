@@ -53,10 +53,9 @@ class Server(Node):
     def connect(self, **options):
         return psycopg.connect(self.postgres_url, autocommit=True, **options)
 
-    def http(self, path, token=None, body=None, scheme="Bearer"):
-        headers = {"Content-Type": "application/json"} | (
-            {"Authorization": f"{scheme} {token}"} if token else {}
-        )
+    def http(self, path, token=None, body=None, scheme="Bearer", headers=()):
+        headers = {"Content-Type": "application/json", **dict(headers)}
+        headers |= {"Authorization": f"{scheme} {token}"} if token else {}
         request = urllib.request.Request(
             self.url + path, body and json.dumps(body).encode(), headers
         )
