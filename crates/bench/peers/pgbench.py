@@ -11,6 +11,9 @@ ROWS, NODES = int(GIVEN["rows"]), int(GIVEN["nodes"])
 ROWS_PER_WARM_UP = 400
 
 TABLE = "CREATE TABLE accounts (id {} PRIMARY KEY {}, balance bigint, note text)"
+EVENTS = (
+    "CREATE TABLE events (stream bigint, version bigint, body text, PRIMARY KEY (stream, version))"
+)
 FILL = f"INSERT INTO accounts SELECT n, 0, 'account ' || n FROM generate_series(1, {ROWS}) AS s(n)"
 ANY_ID = f"\\set id random(1, {ROWS})\n"
 SCRIPTS = {
@@ -19,6 +22,10 @@ SCRIPTS = {
     "update": ANY_ID + "UPDATE accounts SET balance = balance + 1 WHERE id = :id;",
     "insert": f"\\set id random(1, {2**62})\nINSERT INTO accounts VALUES (:id, 0, '{'x' * 240}');",
     "insert-serial": f"INSERT INTO accounts (balance, note) VALUES (0, '{'x' * 240}');",
+    # Each client has 100 streams of its own, and other ones in the warm-up.
+    "append": "\\set stream (:client_id * 100 + :sent % 100) * 2 + :warm\n"
+    "\\set version :sent / 100 + 1\n\\set sent :sent + 1\n"
+    f"INSERT INTO events VALUES (:stream, :version, '{'x' * 240}');",
 }
 
 
@@ -39,24 +46,35 @@ def start_postgres(servers: Servers) -> tuple[str, Callable[[], object]]:
     return url, lambda: [sql(url, step) for step in ("VACUUM ANALYZE accounts", "CHECKPOINT")]
 
 
+def create_table(url: str, script: str) -> str:
+    """Returns the name of the script's table."""
+    is_ours = sys.argv[1] == "alluvium"
+    if script == "append":
+        sql(url, EVENTS + (" WITH (stream = 'on')" if is_ours else ""))
+        return "events"
+    key_type = "bigserial" if script == "insert-serial" else "bigint"
+    sql(url, TABLE.format(key_type, "ENFORCED" if is_ours else ""))
+    return "accounts"
+
+
 def main() -> None:
     script = GIVEN["script"]
     SCRIPT.write_text(SCRIPTS[script])
     with Servers() as servers:
         url, settle = {"alluvium": start_alluvium, "postgres": start_postgres}[sys.argv[1]](servers)
-        key_type = "bigserial" if script == "insert-serial" else "bigint"
-        sql(url, TABLE.format(key_type, "ENFORCED" if sys.argv[1] == "alluvium" else ""))
-        if not script.startswith("insert"):
+        table, adds_rows = create_table(url, script), script.startswith(("insert", "append"))
+        if not adds_rows:
             sql(url, FILL)
             settle()
         # A number of statements, so that the caches of a large table fill on any machine.
         each = ROWS // ROWS_PER_WARM_UP // int(GIVEN["clients"]) + 1
-        warm_up, _, _, connecting = pgbench(url, "-t", str(each))
+        warm_up, _, _, connecting = pgbench(url, "-t", str(each), "-Dsent=0", "-Dwarm=0")
         # pgbench's time limit includes connecting, and its rate does not.
-        done, failed, rate, _ = pgbench(url, "-T", str(int(GIVEN["seconds"]) + round(connecting)))
+        seconds = int(GIVEN["seconds"]) + round(connecting)
+        done, failed, rate, _ = pgbench(url, "-T", str(seconds), "-Dsent=0", "-Dwarm=1")
         if not script.startswith("select"):
-            total = "count(*)" if script.startswith("insert") else "sum(balance)"
-            stored = int(sql(url, f"SELECT {total} FROM accounts"))
+            total = "count(*)" if adds_rows else "sum(balance)"
+            stored = int(sql(url, f"SELECT {total} FROM {table}"))
             if stored != warm_up + done:
                 raise SystemExit(f"{warm_up + done} writes were acknowledged, and {stored} stored")
         answer(rate, peak=max(map(peak_bytes, servers.pids)), failed=failed)

@@ -43,13 +43,21 @@ These take many minutes and run only when named; with `all` they write the whole
   backup       backup and restore against a file copy
   writes       statements on a whole table against DuckDB
   history      cloning, queries on a clone and AS OF, the lag of the change feed, erasure
+  events       reopen and the following, each of which also runs alone:
+    events-append       appends on three nodes against etcd and NATS JetStream, whose
+                        `sync_interval` needs 2.10 or later: ALLUVIUM_NATS names a binary
+    events-insert       INSERT on three nodes against PostgreSQL with standbys
+    events-version      the same at an expected version
+    events-subscribers  the lag of 200 subscribers against that of one
+    events-catch-up     a consumer's backlog of 10,000,000 events against a scan
+    events-streams      memory and snapshot size of 10,000,000 streams
 
   --quick        smoke test: small sizes, one round
   --millis N     length of one timed run
   --rounds N     number of rounds; the median is reported
   --dir PATH     data directory (default: next to the target directory)
   --write        write docs/internals/benchmarks.md with the benchmarks that ran;
-                 sql, tpch, points and the long ones replace only their own section
+                 reopen, sql, tpch, points and the long ones replace only their own section
 ";
 
 /// What the process is for.
@@ -98,6 +106,7 @@ impl Request {
             let mut value = || words.next().with_context(|| format!("`{word}` needs a value"));
             match word.as_str() {
                 "all" => all = true,
+                "events" => request.benchmarks.extend(Benchmark::events()),
                 "--quick" => request.quick = true,
                 "--write" => request.write = true,
                 "--millis" => request.millis = Some(number(value()?)?),
@@ -145,6 +154,15 @@ mod tests {
         assert_eq!(more.benchmarks.len(), Benchmark::ALL.len() + 1);
         assert_eq!((more.benchmarks.last(), more.write), (Some(&Benchmark::TpchOne), true));
         assert!(!parse("wal --millis 5").expect("valid").write);
+    }
+
+    #[test]
+    fn events_stands_for_its_parts() {
+        let request = parse("events").expect("valid");
+        assert_eq!((request.benchmarks.len(), request.write), (7, false));
+        for part in request.benchmarks {
+            assert_eq!(parse(part.name()).expect("valid").benchmarks, [part]);
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Runs contenders in turn: each round starts every contender once, in a process of its own.
 //!
 //! A ratio compares only figures of the same round, so that a drift of the machine's speed favors
-//! no contender.
+//! no contender. Every second round runs in reverse order, so that none always follows another.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,8 +18,25 @@ use crate::scratch::{Scratch, checkout};
 use crate::subprocess::{beside, last_line, own_path, python};
 use crate::ui;
 
-/// What a Python peer exits with when its library is not installed.
-const ABSENT: i32 = 3;
+/// The exit code of a contender that is not installed.
+pub(crate) const ABSENT: u8 = 3;
+
+/// The error of a measuring process whose peer is not installed. It names the peer.
+#[derive(Debug)]
+pub(crate) struct Absent(pub(crate) &'static str);
+
+impl std::fmt::Display for Absent {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
+impl std::error::Error for Absent {}
+
+/// Returns the positions of the contenders in the order of a round, which is counted from zero.
+pub(crate) fn turns(contenders: usize, round: u64) -> impl Iterator<Item = usize> {
+    (0..contenders).map(move |at| if round.is_multiple_of(2) { at } else { contenders - 1 - at })
+}
 
 /// How a contender is started.
 #[derive(Debug, Clone)]
@@ -116,10 +133,24 @@ impl Harness {
 
     /// Runs all rounds of a case.
     pub(crate) fn contest(&self, case: Case) -> Contested {
+        self.contest_in(self.plan.rounds, case)
+    }
+
+    /// Like [`Self::contest`], for a case that needs the `alluvium` binary beside this one.
+    pub(crate) fn contest_with_binary(&self, case: Case) -> Result<Contested> {
+        Ok(match beside("alluvium")?.exists() {
+            true => self.contest(case),
+            false => case.unmeasured(Outcome::Absent("alluvium".to_owned())),
+        })
+    }
+
+    /// Runs a case with a number of rounds of its own.
+    pub(crate) fn contest_in(&self, rounds: u64, case: Case) -> Contested {
         let mut contested = case.unmeasured(Outcome::Ran(Vec::new()));
-        for round in 0..self.plan.rounds {
-            ui::warn(&format!("    {}, round {} of {}", case.name, round + 1, self.plan.rounds));
-            for (contender, row) in case.contenders.iter().zip(&mut contested.contenders) {
+        for round in 0..rounds {
+            ui::warn(&format!("    {}, round {} of {rounds}", case.name, round + 1));
+            for at in turns(case.contenders.len(), round) {
+                let (contender, row) = (&case.contenders[at], &mut contested.contenders[at]);
                 let Outcome::Ran(samples) = &mut row.outcome else { continue };
                 match self.attempt(&contender.run) {
                     Ok(Attempt::Sample(sample)) => samples.push(sample),
@@ -158,7 +189,7 @@ impl Harness {
         let output = output?;
         removed?;
         let last = last_line(&output.stderr);
-        if output.status.code() == Some(ABSENT) {
+        if output.status.code() == Some(ABSENT.into()) {
             return Ok(Attempt::Absent(last));
         }
         ensure!(output.status.success(), "{}: {last}", output.status);
@@ -186,5 +217,16 @@ impl Harness {
         };
         command.stdin(std::process::Stdio::null()).current_dir(&self.root);
         Ok(command)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::turns;
+
+    #[test]
+    fn every_second_round_runs_in_reverse_order() {
+        let rounds = [0, 1, 2].map(|round| turns(3, round).collect::<Vec<_>>());
+        assert_eq!(rounds, [[0, 1, 2], [2, 1, 0], [0, 1, 2]]);
     }
 }

@@ -29,7 +29,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, Result};
 
 use crate::args::Command;
-use crate::contest::Harness;
+use crate::contest::{ABSENT, Absent, Harness};
 use crate::machine::Machine;
 use crate::page::Conditions;
 use crate::report::Suite;
@@ -51,6 +51,10 @@ fn main() -> ExitCode {
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
+        Err(error) if error.is::<Absent>() => {
+            ui::warn(&error.to_string());
+            ExitCode::from(ABSENT)
+        }
         Err(error) => {
             ui::warn(&format!("error: {error:#}"));
             ExitCode::FAILURE

@@ -20,7 +20,8 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The benchmarks that have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 23] = [
+const OWN_PARTS: [&str; 30] = [
+    "bench reopen",
     "bench sql",
     "bench tpch",
     "bench tpch-1",
@@ -42,6 +43,12 @@ const OWN_PARTS: [&str; 23] = [
     "bench backup",
     "bench history",
     "bench writes",
+    "bench events-append",
+    "bench events-insert",
+    "bench events-version",
+    "bench events-subscribers",
+    "bench events-catch-up",
+    "bench events-streams",
     "bench-cluster history",
     SOAK,
 ];
@@ -80,6 +87,7 @@ fn updated(mut page: String, run: &Conditions, sections: &[Section]) -> Result<S
         {
             texts.insert(0, format!("{preface}\n"));
         }
+        page = with_part(page, name, run.suite)?;
         page = replaced(&page, name, &texts.join("\n"))?;
         let row = machine_row(name, run);
         match machines.iter_mut().find(|old| old.first() == row.first()) {
@@ -113,6 +121,20 @@ fn split<'a>(page: &'a str, name: &str) -> Result<Option<[&'a str; 3]>> {
     let end = rest.split_once(&format!("<!-- {name}: end -->"));
     let (part, after) = end.context("the page has a begin mark and no end mark")?;
     Ok(Some([before, part, after]))
+}
+
+/// Adds an empty part after those of its suite, if the page does not have it yet.
+fn with_part(mut page: String, name: &str, suite: Suite) -> Result<String> {
+    let next_heading = match suite {
+        Suite::Node => "\n## Three nodes\n",
+        Suite::Cluster => "\n## Profiles\n",
+    };
+    if split(&page, name)?.is_none()
+        && let Some(at) = page.find(next_heading)
+    {
+        page.insert_str(at, &format!("\n<!-- {name}: begin -->\n<!-- {name}: end -->\n"));
+    }
+    Ok(page)
 }
 
 /// Returns the page with the part replaced, or added at the end.
@@ -184,8 +206,11 @@ mod tests {
         updated(page.to_owned(), &run, &[section]).expect("all markers are paired")
     }
 
+    /// Returns the parts that are published.
     fn parts() -> impl Iterator<Item = &'static str> {
-        [Suite::Node, Suite::Cluster].map(shared_part).into_iter().chain(OWN_PARTS)
+        let all = [Suite::Node, Suite::Cluster].map(shared_part).into_iter().chain(OWN_PARTS);
+        let page = committed();
+        all.filter(move |name| split(&page, name).expect("both markers").is_some())
     }
 
     fn part<'a>(page: &'a str, name: &str) -> (&'a str, Vec<String>) {
@@ -199,6 +224,8 @@ mod tests {
         let before = committed();
         for (suite, title, own) in [
             (Suite::Node, "wal: a title", "bench all"),
+            (Suite::Node, "reopen: a title", "bench reopen"),
+            (Suite::Node, "events-append: a title", "bench events-append"),
             (Suite::Node, "search: a title", "bench search"),
             (Suite::Node, "history: a title", "bench history"),
             (Suite::Cluster, "rows: a title", "bench-cluster"),
@@ -214,6 +241,13 @@ mod tests {
                 assert_eq!(part(&page, other), part(&before, other));
             }
         }
+    }
+
+    #[test]
+    fn a_new_part_follows_those_of_its_suite() {
+        let page = with_part("One.\n\n## Three nodes\n".to_owned(), "a", Suite::Node);
+        let expected = "One.\n\n<!-- a: begin -->\n<!-- a: end -->\n\n## Three nodes\n";
+        assert_eq!(page.expect("no markers"), expected);
     }
 
     #[test]

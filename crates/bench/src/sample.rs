@@ -102,10 +102,14 @@ impl Sample {
         Ok(sample)
     }
 
-    /// Returns the line that [`Sample::parse`] reads, with this process's peak memory.
+    /// Returns the line that [`Sample::parse`] reads, with this process's peak memory unless the
+    /// sample has that of a server.
     pub(crate) fn line(self) -> Result<String> {
-        let sample = Self { rss_bytes: memory_bytes("self", "VmHWM:")?, ..self };
-        Ok(serde_json::to_string(&sample)?)
+        let rss_bytes = match self.rss_bytes {
+            0 => memory_bytes("self", "VmHWM:")?,
+            given => given,
+        };
+        Ok(serde_json::to_string(&Self { rss_bytes, ..self })?)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Paths and output of the programs that the benchmarks start.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
@@ -19,6 +19,12 @@ pub(crate) fn beside(program: &str) -> Result<PathBuf> {
 /// Returns the interpreter that has the peers.
 pub(crate) fn python() -> OsString {
     std::env::var_os("ALLUVIUM_PYTHON").unwrap_or_else(|| "python3".into())
+}
+
+/// Returns the NATS server. Debian's is not on the path of every user.
+pub(crate) fn nats_server() -> OsString {
+    let debian = Some("/usr/sbin/nats-server").filter(|path| Path::new(path).exists());
+    std::env::var_os("ALLUVIUM_NATS").unwrap_or_else(|| debian.unwrap_or("nats-server").into())
 }
 
 /// Returns the standard output of a program, or nothing if it cannot be started.

@@ -1,7 +1,7 @@
 //! The versions of the compiler and the contenders. One that cannot be read is reported as unknown.
 
 use crate::machine::UNKNOWN;
-use crate::subprocess::{output, python};
+use crate::subprocess::{nats_server, output, python};
 
 const LIBRARIES: [&str; 5] = ["deltalake", "duckdb", "polars", "pyarrow", "pylance"];
 
@@ -16,7 +16,15 @@ pub(crate) fn of_node() -> Vec<(&'static str, String)> {
 
 /// Returns the versions for the cluster benchmarks.
 pub(crate) fn of_cluster() -> Vec<(&'static str, String)> {
-    vec![("etcd", after(&output("etcd", &["--version"]), "etcd Version: "))]
+    vec![("etcd", etcd())]
+}
+
+pub(crate) fn etcd() -> String {
+    after(&output("etcd", &["--version"]), "etcd Version: ")
+}
+
+pub(crate) fn nats() -> String {
+    after(&output(&nats_server().to_string_lossy(), &["--version"]), "nats-server: v")
 }
 
 /// Returns the rest of the first line that starts with `prefix`.

@@ -78,7 +78,26 @@ mod slow {
     fn pgbench_has_a_verdict_for_each_goal_or_says_what_is_not_installed() {
         let text = quick("pgbench");
         let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();
-        assert_eq!(verdicts, if text.contains("not installed: ") { 0 } else { 6 }, "{text}");
+        assert_eq!(verdicts, if text.contains("not installed: ") { 0 } else { 5 }, "{text}");
+    }
+
+    #[test]
+    fn replicated_events_have_a_verdict_for_each_goal_or_say_what_is_not_installed() {
+        for (benchmark, goals) in [("events-append", 2), ("events-version", 2)] {
+            let text = quick(benchmark);
+            let verdicts =
+                text.matches("x, reached |").count() + text.matches("x, missed |").count();
+            assert!(verdicts == goals || text.contains("not installed: "), "{text}");
+        }
+    }
+
+    #[test]
+    fn subscribers_a_consumer_and_streams_are_measured_on_both_sides() {
+        check("events-catch-up", 1, &["Alluvium, a consumer", "Alluvium, a scan"]);
+        for (benchmark, ratios) in [("events-subscribers", 1), ("events-streams", 2)] {
+            let text = quick(benchmark);
+            assert_eq!(text.matches("x | ").count(), ratios, "{text}");
+        }
     }
 
     #[test]

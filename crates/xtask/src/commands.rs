@@ -114,6 +114,9 @@ pub(crate) fn bench(args: &[String]) -> Result<()> {
     if args.iter().any(|arg| arg == "recall") {
         setup::bench_recall_tools()?;
     }
+    if args.iter().any(|arg| arg == "events" || arg == "events-append") {
+        setup::bench_events_tools()?;
+    }
     if args.iter().any(|arg| arg == "search") {
         crate::client_tools::PGVECTOR.install()?;
     }

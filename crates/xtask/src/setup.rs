@@ -179,6 +179,15 @@ const ETCD: Need = Need {
     reason: "the cluster benchmarks measure against it",
     is_present: || child::probe("etcd", &["--version"]).is_some(),
 };
+const NATS: Need = Need {
+    package: "nats-server",
+    reason: "the benchmark of replicated appends measures against it",
+    is_present: || {
+        std::env::var_os("ALLUVIUM_NATS").is_some()
+            || Path::new("/usr/sbin/nats-server").exists()
+            || child::probe("nats-server", &["--version"]).is_some()
+    },
+};
 
 /// Makes sure that the workspace can be built.
 pub(crate) fn build_tools() -> Result<()> {
@@ -252,6 +261,11 @@ pub(crate) fn bench_recall_tools() -> Result<()> {
     system_packages(&[WORDNET])?;
     crate::client_tools::PGVECTOR.install()?;
     ollama::install()
+}
+
+/// Makes sure that the peers of the replicated appends can run.
+pub(crate) fn bench_events_tools() -> Result<()> {
+    system_packages(&[ETCD, NATS])
 }
 
 /// Makes sure that the peers of the cluster benchmarks can run.

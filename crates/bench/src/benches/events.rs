@@ -7,7 +7,7 @@ use anyhow::Result;
 use super::{READS, SYNCED};
 use crate::contest::{Case, Contender, Harness};
 use crate::report::Section;
-use crate::results::{Better, Contested, Outcome};
+use crate::results::Better;
 use crate::sample::Params;
 use crate::subprocess::beside;
 
@@ -31,13 +31,6 @@ fn rows(harness: &Harness) -> u64 {
 
 fn params(work: &str, rows: u64) -> Result<Params> {
     Ok(Params::new(work).path("binary", &beside("alluvium")?).with("rows", rows))
-}
-
-fn contest(harness: &Harness, case: Case) -> Result<Contested> {
-    Ok(match beside("alluvium")?.exists() {
-        true => harness.contest(case),
-        false => case.unmeasured(Outcome::Absent("alluvium".to_owned())),
-    })
 }
 
 fn case(rows: u64, better: Better, contenders: Vec<Contender>) -> Case {
@@ -77,7 +70,7 @@ pub(super) fn application(harness: &Harness) -> Result<Section> {
         figure: "transactions/s",
         extras: &[("failed", "failed")],
         details: &STATEMENTS,
-        cases: vec![contest(harness, case(rows, Better::Higher, contenders))?],
+        cases: vec![harness.contest_with_binary(case(rows, Better::Higher, contenders))?],
     })
 }
 
@@ -86,7 +79,7 @@ pub(super) fn stress(harness: &Harness) -> Result<Section> {
     let against_plain = |name: String, params, plain| -> Result<_> {
         let plain = server(plain, client_params(harness, "alluvium", rows)?).goal(0.5);
         let contenders = vec![server("Alluvium", params), plain];
-        contest(harness, Case { name, better: Better::Higher, contenders })
+        harness.contest_with_binary(Case { name, better: Better::Higher, contenders })
     };
     let large = client_params(harness, "alluvium", 10 * rows)?.with("memory", "2GiB");
     let busy = client_params(harness, "alluvium", rows)?.with("writes", rate);
@@ -127,6 +120,6 @@ pub(super) fn analytics(harness: &Harness) -> Result<Section> {
         figure: "ms",
         extras: &[],
         details: &QUERIES,
-        cases: vec![contest(harness, case(rows(harness), Better::Lower, contenders))?],
+        cases: vec![harness.contest_with_binary(case(rows(harness), Better::Lower, contenders))?],
     })
 }

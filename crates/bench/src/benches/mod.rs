@@ -6,6 +6,7 @@ mod append;
 mod backup;
 mod compact;
 mod connections;
+mod event_store;
 mod events;
 mod history;
 mod ingest;
@@ -29,11 +30,15 @@ mod writes;
 
 use anyhow::Result;
 
+pub(crate) use self::event_store::Part;
 use crate::contest::Harness;
 use crate::report::Section;
 
 /// What an acknowledgement means when it comes after a sync.
 pub(crate) const SYNCED: &str = "yes";
+
+/// The durability label of writes that a majority syncs before they are acknowledged.
+pub(crate) const SYNCED_MAJORITY: &str = "yes, on a majority";
 
 /// The durability label of read-only benchmarks.
 pub(crate) const READS: &str = "reads only";
@@ -77,6 +82,7 @@ pub(crate) enum Benchmark {
     Backup,
     History,
     Writes,
+    Events(Part),
 }
 
 impl Benchmark {
@@ -96,6 +102,11 @@ impl Benchmark {
         Self::Rescue,
         Self::Connections,
     ];
+
+    /// Returns those that `events` stands for.
+    pub(crate) fn events() -> impl Iterator<Item = Self> {
+        Part::ALL.map(Self::Events).into_iter().chain([Self::Reopen])
+    }
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -128,6 +139,7 @@ impl Benchmark {
             Self::Backup => "backup",
             Self::History => "history",
             Self::Writes => "writes",
+            Self::Events(part) => part.name(),
         }
     }
 
@@ -150,7 +162,11 @@ impl Benchmark {
             Self::History,
             Self::Writes,
         ];
-        Self::ALL.into_iter().chain(long).find(|benchmark| benchmark.name() == name)
+        Self::ALL
+            .into_iter()
+            .chain(long)
+            .chain(Self::events())
+            .find(|benchmark| benchmark.name() == name)
     }
 
     pub(crate) fn run(self, harness: &Harness) -> Result<Section> {
@@ -184,6 +200,7 @@ impl Benchmark {
             Self::Backup => backup::run(harness),
             Self::History => history::run(harness),
             Self::Writes => writes::run(harness),
+            Self::Events(part) => part.run(harness),
         }
     }
 }

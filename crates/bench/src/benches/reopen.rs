@@ -17,7 +17,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     let contenders: [(&str, Maker, Option<f64>); 3] = [
         ("Alluvium", |params| Run::Own(params.suffixed("alluvium")), None),
         ("raft-engine", |params| Run::Program(RAFT_ENGINE, params), Some(1.0)),
-        ("limit: raw read and CRC", |params| Run::Own(params.suffixed("raw")), Some(0.5)),
+        ("limit: raw read and CRC", |params| Run::Own(params.suffixed("raw")), Some(0.6)),
     ];
     let mut ready = Vec::new();
     for (name, make, goal) in contenders {

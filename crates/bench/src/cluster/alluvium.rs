@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 
 use crate::closed_loop::AsyncWork;
 use crate::cluster::connect::{connect, connect_lazily, connections, until};
-use crate::cluster::daemon::Daemon;
+use crate::cluster::daemon::{self, Daemon};
 use crate::cluster::limits;
 
 pub(crate) const ACTOR: &str = "bench";
@@ -164,6 +164,10 @@ impl Cluster {
     pub(crate) fn resident_bytes_max(&self) -> Result<u64> {
         let mut running = self.nodes.iter().filter_map(|node| node.daemon.as_ref());
         running.try_fold(0, |most, daemon| Ok(daemon.resident_bytes()?.max(most)))
+    }
+
+    pub(crate) fn peak_bytes(&self) -> Result<u64> {
+        daemon::peak_bytes(self.nodes.iter().filter_map(|node| node.daemon.as_ref()))
     }
 
     /// Appends on a connection of its own, with a deadline of hours.

@@ -47,3 +47,14 @@ pub(crate) async fn until<T, F: Future<Output = Result<Option<T>>>>(
         tokio::time::sleep(limits::LOOK).await;
     }
 }
+
+/// Returns ports that were free a moment ago, for servers that need to know them beforehand.
+#[expect(clippy::disallowed_methods, reason = "only to be told a free port; nothing is served")]
+pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
+    let listeners: Vec<std::net::TcpListener> = (0..count)
+        .map(|_| std::net::TcpListener::bind("127.0.0.1:0"))
+        .collect::<std::io::Result<_>>()
+        .context("find free ports")?;
+    let ports = listeners.iter().map(|listener| Ok(listener.local_addr()?.port()));
+    ports.collect()
+}

@@ -65,6 +65,14 @@ impl Daemon {
     }
 }
 
+/// Returns the peak memory of the largest node.
+pub(crate) fn peak_bytes<'a>(daemons: impl IntoIterator<Item = &'a Daemon>) -> Result<u64> {
+    daemons.into_iter().try_fold(0, |most, daemon| {
+        let peak = memory_bytes(&daemon.child.id().to_string(), "VmHWM:");
+        Ok(peak.context("a node has exited")?.max(most))
+    })
+}
+
 impl Drop for Daemon {
     fn drop(&mut self) {
         // It may be over already.

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use tonic::transport::Channel;
 
 use crate::closed_loop::AsyncWork;
-use crate::cluster::connect::{connect, connect_lazily, connections, until};
-use crate::cluster::daemon::Daemon;
+use crate::cluster::connect::{connect, connect_lazily, connections, free_ports, until};
+use crate::cluster::daemon::{self, Daemon};
 use crate::cluster::etcd_api::{self, PutRequest, RangeRequest, StatusResponse};
 use crate::cluster::limits;
 
@@ -107,6 +107,10 @@ impl Cluster {
         &self.nodes[at].url
     }
 
+    pub(crate) fn peak_bytes(&self) -> Result<u64> {
+        daemon::peak_bytes(self.nodes.iter().filter_map(|node| node.daemon.as_ref()))
+    }
+
     pub(crate) fn kill(&mut self, at: usize) -> Result<()> {
         self.nodes[at].daemon.take().context("the node runs")?.kill()
     }
@@ -179,15 +183,4 @@ fn read(channel: Channel, serializable: bool) -> AsyncWork {
 
 fn key(client: usize, number: usize) -> Bytes {
     Bytes::from(format!("{client:04}-{number:010}"))
-}
-
-/// Returns ports that nobody listened at a moment ago: etcd wants to know them beforehand.
-#[expect(clippy::disallowed_methods, reason = "only to be told a free port; nothing is served")]
-fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let listeners: Vec<std::net::TcpListener> = (0..count)
-        .map(|_| std::net::TcpListener::bind("127.0.0.1:0"))
-        .collect::<std::io::Result<_>>()
-        .context("find free ports")?;
-    let ports = listeners.iter().map(|listener| Ok(listener.local_addr()?.port()));
-    ports.collect()
 }

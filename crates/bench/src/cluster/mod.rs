@@ -6,12 +6,13 @@
 mod alluvium;
 mod args;
 mod benches;
-mod connect;
+pub(crate) mod connect;
 mod daemon;
 mod etcd;
 mod etcd_api;
 mod keyed;
 mod limits;
+mod nats;
 mod rows;
 
 use alluvium_stdx::SystemClock;
@@ -20,6 +21,7 @@ use clap::Parser as _;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cluster::args::Args;
+pub(crate) use crate::cluster::benches::measure_commits;
 use crate::machine::Machine;
 use crate::page::{self, Conditions};
 use crate::report::{self, Suite};

@@ -3,6 +3,7 @@
 //! Preparation is never timed.
 
 mod clients;
+mod event_store;
 mod log_alluvium;
 mod log_bare;
 mod node;
@@ -21,7 +22,7 @@ mod tpch;
 use anyhow::{Result, bail};
 
 use crate::sample::{Params, Sample};
-use crate::ui;
+use crate::{cluster, ui};
 
 /// Does the work and prints the answer.
 pub(crate) fn answer(params: &Params) -> Result<()> {
@@ -50,7 +51,7 @@ fn measure(params: &Params) -> Result<Sample> {
         "tpch-fill" => tpch::fill(params),
         "tpch-answers" => tpch::write_answers(params),
         "tpch-ask" => tpch::ask(params),
-        "points-served" | "scan-served" => served::ask(params),
+        "points-served" | "scan-served" | "catch-up-served" => served::ask(params),
         "points-served-clients" => clients::points(params),
         "scan-served-clients" => clients::scan(params),
         "points-embedded" => node_scan::points(params),
@@ -69,6 +70,13 @@ fn measure(params: &Params) -> Result<Sample> {
         "rescue-scan" => node_rescue::scan(params),
         "connections-served" => node_idle::serve(params),
         "connections-served-clients" => node_idle::connect(params),
+        "commits" => cluster::measure_commits(params),
+        "subscribers-served" => event_store::serve_subscribers(params),
+        "subscribers-served-clients" => event_store::subscribe(params),
+        "catch-up-fill" => event_store::fill_backlog(params),
+        "catch-up-served-clients" => event_store::catch_up(params),
+        "streams-load" => event_store::load_streams(params),
+        "streams-reopen" => event_store::reopen_streams(params),
         unknown => bail!("unknown workload `{unknown}`"),
     }
 }

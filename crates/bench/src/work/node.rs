@@ -34,6 +34,11 @@ pub(super) async fn open(directory: &Path) -> Result<Node> {
     Node::open(config).await.context("open the node")
 }
 
+pub(super) async fn execute(node: &Node, text: &str) -> Result<()> {
+    Box::pin(node.execute(&caller(), text)).await.with_context(|| format!("execute `{text}`"))?;
+    Ok(())
+}
+
 /// Says that rows stay in the log until someone seals them.
 pub(super) fn unsealed(key_columns: &[&str]) -> RegisterOptions {
     let mut options = RegisterOptions::keyed(key_columns);

@@ -12,18 +12,13 @@ use arrow::array::{ArrayRef, AsArray as _, Int64Array, RecordBatch};
 use arrow::datatypes::UInt64Type;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::node::{DATASET, caller, copy_tree, flights, open, part, runtime, with_ids};
+use super::node::{DATASET, caller, copy_tree, execute, flights, open, part, runtime, with_ids};
 use crate::sample::{Params, Sample};
 use crate::stats::{median, percentile};
 
 const CLONES: usize = 5;
 const WRITE_ROWS: usize = 50;
 const WRITE_EVERY_MS: u64 = 10;
-
-async fn execute(node: &Node, text: &str) -> Result<()> {
-    Box::pin(node.execute(&caller(), text)).await.with_context(|| format!("execute `{text}`"))?;
-    Ok(())
-}
 
 /// Creates a table with one row in each file.
 pub(super) fn fill(params: &Params) -> Result<Sample> {

@@ -35,7 +35,8 @@ pub(super) fn ask(params: &Params) -> Result<Sample> {
         });
         let sample = asked.await?;
         node.shutdown().await?;
-        Ok(sample)
+        // The peak memory to report is the node's, not that of the clients.
+        Ok(Sample { rss_bytes: 0, ..sample })
     })
 }
 

@@ -1,19 +1,23 @@
-//! Committed commands per second against etcd.
+//! Committed commands per second against etcd, and single runs of them for `events-append`.
 
 use std::path::{Path, PathBuf};
 
 use alluvium_client::{Client, Options, Rows, WriteOptions};
-use anyhow::Result;
+use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
 
 use super::{SYNCED, throughput, turn};
 use crate::closed_loop::AsyncWork;
 use crate::cluster::alluvium::{self, Append};
 use crate::cluster::args::Args;
+use crate::cluster::nats::{self, SyncInterval};
 use crate::cluster::{etcd, limits, rows};
+use crate::contest::{Absent, turns};
+use crate::machine::UNKNOWN;
 use crate::report::Section;
 use crate::results::{Better, Contested, Row};
-use crate::sample::Sample;
+use crate::sample::{Params, Sample};
+use crate::versions;
 
 const NAME: &str = "commands";
 
@@ -39,10 +43,22 @@ enum What {
     Rpc,
 }
 
+/// One timed run, on a new cluster.
+struct Run<'a> {
+    binary: &'a Path,
+    directory: PathBuf,
+    clients: usize,
+    bytes: usize,
+    millis: u64,
+    /// As in [`Shape`].
+    weight: f64,
+}
+
+/// `events-append` has these commands with fewer clients.
 const SMALL: Shape = Shape {
     title: "commits: commands of 256 B",
     bytes: 256,
-    points: &[(1, None), (16, None), (64, Some(3.0)), (256, Some(3.0))],
+    points: &[(256, Some(3.0))],
     weight: 1.0,
     figure: "commands/s",
     others: &[("Alluvium, one RPC per append", What::Rpc)],
@@ -73,22 +89,22 @@ async fn contest(args: &Args, scratch: &Path, shape: &Shape) -> Result<Section> 
     let is_wanted = |clients: usize| args.clients.is_none_or(|only| only == clients);
     let points: Vec<_> = shape.points.iter().filter(|(clients, _)| is_wanted(*clients)).collect();
     let mut cases: Vec<Contested> = points.iter().map(|point| case(point)).collect();
-    for round in 1..=args.rounds {
-        for (at, (clients, _)) in points.iter().enumerate() {
-            let what = |who| format!("{}, {clients} clients, {who}, round {round}", shape.title);
-            let ours = turn(scratch, what("Alluvium"), |directory| {
-                alluvium_turn(args, directory, shape, (*clients, What::Client))
-            });
-            cases[at].contenders[0].take(ours.await);
-            let theirs = turn(scratch, what("etcd"), |directory| {
-                etcd_turn(args, directory, shape, *clients)
-            });
-            cases[at].contenders[1].take(theirs.await);
-            for (other, (who, asked)) in shape.others.iter().enumerate() {
-                let ours = turn(scratch, what(who), |directory| {
-                    alluvium_turn(args, directory, shape, (*clients, *asked))
+    for round in 0..args.rounds {
+        for (case, &&(clients, _)) in cases.iter_mut().zip(&points) {
+            for at in turns(case.contenders.len(), round) {
+                let who = case.contenders[at].name;
+                let what = format!("{}, {}, {who}, round {}", shape.title, case.name, round + 1);
+                let sample = turn(scratch, what, |directory| async move {
+                    let (bytes, millis, weight) = (shape.bytes, args.millis, shape.weight);
+                    let run =
+                        Run { binary: &args.binary, directory, clients, bytes, millis, weight };
+                    match at {
+                        0 => run.alluvium(What::Client).await,
+                        1 => run.etcd().await,
+                        _ => run.alluvium(shape.others[at - 2].1).await,
+                    }
                 });
-                cases[at].contenders[2 + other].take(ours.await);
+                case.contenders[at].take(sample.await);
             }
         }
     }
@@ -114,25 +130,72 @@ fn contenders(shape: &Shape, goal: Option<f64>) -> Vec<Row> {
     peers.into_iter().chain(others).collect()
 }
 
-async fn alluvium_turn(
-    args: &Args,
-    directory: PathBuf,
-    shape: &Shape,
-    (clients, what): (usize, What),
-) -> Result<Sample> {
-    let mut cluster = alluvium::Cluster::start(&args.binary, &directory, &[]).await?;
-    let leader = cluster.leader().await?;
-    cluster.register(NAME, &rows::VALUE).await?;
-    let values = rows::values(shape.bytes, limits::PAYLOADS);
-    let works = match what {
-        What::Client => client_appends(cluster.url(leader), clients, &values)?,
-        What::Rpc => {
-            let append = |value| Ok(Append { name: NAME, streams: vec![rows::of_value(value)?] });
-            let appends = values.iter().map(append).collect::<Result<Vec<_>>>()?;
-            cluster.appends(leader, clients, (&appends, true)).await?
-        }
+/// Does one run as a measuring process.
+pub(crate) fn measure(params: &Params) -> Result<Sample> {
+    let run = Run {
+        binary: Path::new(params.text("binary")?),
+        directory: params.text("scratch")?.into(),
+        clients: usize::try_from(params.number("clients")?)?,
+        bytes: usize::try_from(params.number("bytes")?)?,
+        millis: params.number("millis")?,
+        weight: 1.0,
     };
-    throughput(works, args.millis, shape.weight).await
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    runtime.block_on(Box::pin(async {
+        match params.text("system")? {
+            "alluvium" => run.alluvium(What::Client).await,
+            "etcd" if versions::etcd() == UNKNOWN => bail!(Absent("etcd")),
+            "etcd" => run.etcd().await,
+            "nats" => run.nats(SyncInterval::Default).await,
+            "nats-always" => run.nats(SyncInterval::Always).await,
+            unknown => bail!("unknown system `{unknown}`"),
+        }
+    }))
+}
+
+impl Run<'_> {
+    fn values(&self) -> Vec<Bytes> {
+        rows::values(self.bytes, limits::PAYLOADS)
+    }
+
+    async fn alluvium(&self, what: What) -> Result<Sample> {
+        let mut cluster = alluvium::Cluster::start(self.binary, &self.directory, &[]).await?;
+        let leader = cluster.leader().await?;
+        cluster.register(NAME, &rows::VALUE).await?;
+        let works = match what {
+            What::Client => client_appends(cluster.url(leader), self.clients, &self.values())?,
+            What::Rpc => {
+                let values = self.values();
+                let append =
+                    |value| Ok(Append { name: NAME, streams: vec![rows::of_value(value)?] });
+                let appends = values.iter().map(append).collect::<Result<Vec<_>>>()?;
+                cluster.appends(leader, self.clients, (&appends, true)).await?
+            }
+        };
+        let sample = throughput(works, self.millis, self.weight).await?;
+        Ok(Sample { rss_bytes: cluster.peak_bytes()?, ..sample })
+    }
+
+    async fn etcd(&self) -> Result<Sample> {
+        let mut cluster = etcd::Cluster::start(&self.directory).await?;
+        let leader = cluster.leader().await?;
+        let works = cluster.puts(leader, self.clients, &self.values()).await?;
+        let sample = throughput(works, self.millis, self.weight).await?;
+        Ok(Sample { rss_bytes: cluster.peak_bytes()?, ..sample })
+    }
+
+    async fn nats(&self, sync: SyncInterval) -> Result<Sample> {
+        let version: Vec<u64> =
+            versions::nats().split('.').map_while(|it| it.parse().ok()).collect();
+        ensure!(!version.is_empty(), Absent("nats-server"));
+        let is_supported =
+            sync == SyncInterval::Default || [2, 10].as_slice() <= version.as_slice();
+        ensure!(is_supported, Absent("nats-server 2.10 or later"));
+        let cluster = nats::Cluster::start(&self.directory, sync).await?;
+        let works = cluster.publishes(self.clients, &self.values()).await?;
+        let sample = throughput(works, self.millis, self.weight).await?;
+        Ok(Sample { rss_bytes: cluster.peak_bytes()?, ..sample })
+    }
 }
 
 fn client_appends(url: &str, clients: usize, values: &[Bytes]) -> Result<Vec<AsyncWork>> {
@@ -151,16 +214,4 @@ fn client_appends(url: &str, clients: usize, values: &[Bytes]) -> Result<Vec<Asy
         })
     };
     Ok(connections.into_iter().cycle().take(clients).map(work).collect())
-}
-
-async fn etcd_turn(
-    args: &Args,
-    directory: PathBuf,
-    shape: &Shape,
-    clients: usize,
-) -> Result<Sample> {
-    let mut cluster = etcd::Cluster::start(&directory).await?;
-    let leader = cluster.leader().await?;
-    let works = cluster.puts(leader, clients, &rows::values(shape.bytes, limits::PAYLOADS)).await?;
-    throughput(works, args.millis, shape.weight).await
 }

@@ -17,19 +17,18 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;
 
+pub(crate) use self::commits::measure as measure_commits;
+use crate::benches::SYNCED_MAJORITY as SYNCED;
 use crate::closed_loop::{self, AsyncWork};
 use crate::cluster::args::Args;
 use crate::report::Section;
 use crate::sample::Sample;
 use crate::ui;
 
-/// The durability label of writes that a majority syncs before they are acknowledged.
-const SYNCED: &str = "yes, on a majority";
-
 /// One benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Benchmark {
-    /// Committed commands of 256 B and 64 KiB against etcd
+    /// Commands of 256 B from 256 clients, and of 64 KiB, against etcd
     Commits,
     /// Rows appended in batches
     Rows,
