@@ -86,6 +86,11 @@ fn is_outside(key: &str) -> bool {
     key.contains("/_delta_log/") || key.contains("/_catalog/")
 }
 
+/// Whether a node puts this object twice with different bytes, to test the store's conditional put.
+fn is_probe(key: &str) -> bool {
+    key.contains("/_alluvium/trial-")
+}
+
 impl Objects {
     /// Puts an object. Returns its version, or nothing when it had to be new and is not.
     pub(super) fn put(&mut self, key: &str, bytes: Bytes, condition: Condition) -> Option<u64> {
@@ -93,7 +98,7 @@ impl Objects {
         if is_outside(key) {
             return Some(self.store(key, bytes));
         }
-        match self.first.get(key) {
+        match self.first.get(key).filter(|_| !is_probe(key)) {
             Some(known) if *known == bytes => self.repeats += 1,
             Some(known) => self.contradictions.push(format!(
                 "{key} was first put with {} bytes, and later with other ones: {length} bytes",
@@ -292,6 +297,14 @@ mod tests {
         assert!(objects.put("a", whole(), Condition::Nothing).is_some());
         assert_eq!(objects.contradictions().len(), 3);
         assert_eq!(objects.totals(), Totals { objects: 2, puts: 2, repeats: 1, deletes: 1 });
+    }
+
+    #[test]
+    fn the_probe_for_conditional_puts_is_refused_and_is_no_contradiction() {
+        let (mut objects, key) = (Objects::default(), "here/_alluvium/trial-0000000000000000");
+        assert_eq!(objects.put(key, Bytes::from_static(b"first"), Condition::New), Some(1));
+        assert_eq!(objects.put(key, Bytes::from_static(b"second"), Condition::New), None);
+        assert_eq!(objects.contradictions(), [""; 0]);
     }
 
     #[test]
