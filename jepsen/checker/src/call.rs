@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// A function and its arguments. The workloads are those of the jepsen harness, W1 to W6.
+/// A function and its arguments. The workloads are those of the jepsen harness, W1 to W6
+/// and W11.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Call {
@@ -113,6 +114,68 @@ pub enum Call {
     },
     /// W6: the counter.
     Count,
+    /// W11: append events to a stream table, atomically.
+    AppendEvents {
+        /// The events of each stream are in the order of their versions.
+        events: Vec<NewEvent>,
+    },
+    /// W11: the events of the table, in the order of their positions.
+    ReadEvents {
+        /// The position to start after; 0 for all events.
+        after: u64,
+    },
+    /// W11: the last version of a stream.
+    ReadHead {
+        /// The stream.
+        stream: u64,
+    },
+    /// W11: the events after the consumer's position, from its feed.
+    Poll,
+    /// W11: copy events of a poll and advance the consumer past them, in one transaction.
+    Consume {
+        /// A number that no other transaction has.
+        attempt: u64,
+        /// The values of the events, in the order of the feed.
+        values: Vec<u64>,
+    },
+    /// W11: the consumer's copies, in the order in which it made them.
+    ReadCopies,
+}
+
+/// An event to append.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NewEvent {
+    /// Its stream.
+    pub stream: u64,
+    /// The version that it must get; `None` for the next one.
+    pub version: Option<u64>,
+    /// A value that no other event has.
+    pub value: u64,
+}
+
+/// An event of a stream table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StoredEvent {
+    /// Its number in the table, from 1.
+    pub position: u64,
+    /// Its stream.
+    pub stream: u64,
+    /// Its number in the stream, from 1.
+    pub version: u64,
+    /// The value that it was appended with.
+    pub value: u64,
+}
+
+/// A consumer's copy of an event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CopiedEvent {
+    /// The transaction that made it.
+    pub attempt: u64,
+    /// The value of the event.
+    pub value: u64,
 }
 
 /// One part of a transaction.
@@ -191,6 +254,26 @@ pub enum Reply {
         /// The counter.
         count: u64,
     },
+    /// The events are appended, with the versions that the server chose.
+    Appended {
+        /// One for each event.
+        versions: Vec<u64>,
+    },
+    /// Events of a stream table.
+    Events {
+        /// In the order in which they were returned.
+        events: Vec<StoredEvent>,
+    },
+    /// The head of a stream.
+    Head {
+        /// 0 if it has no event.
+        version: u64,
+    },
+    /// A consumer's copies.
+    Copies {
+        /// In the order in which they were made.
+        copies: Vec<CopiedEvent>,
+    },
 }
 
 /// A dataset, as described.
@@ -229,7 +312,8 @@ impl Call {
             Self::Add { .. }
             | Self::Delete { .. }
             | Self::Upsert { .. }
-            | Self::Tombstone { .. } => matches!(reply, Reply::Done),
+            | Self::Tombstone { .. }
+            | Self::Consume { .. } => matches!(reply, Reply::Done),
             Self::Scan { .. } => matches!(reply, Reply::Elements { .. }),
             Self::Balances => matches!(reply, Reply::Balances { .. }),
             Self::Write { .. } => matches!(reply, Reply::Written { .. }),
@@ -238,6 +322,10 @@ impl Call {
             Self::Get { .. } => matches!(reply, Reply::Row { .. }),
             Self::Increment { .. } => matches!(reply, Reply::Incremented { .. }),
             Self::Count => matches!(reply, Reply::Counted { .. }),
+            Self::AppendEvents { events } => is_appended(events, reply),
+            Self::ReadEvents { .. } | Self::Poll => matches!(reply, Reply::Events { .. }),
+            Self::ReadHead { .. } => matches!(reply, Reply::Head { .. }),
+            Self::ReadCopies => matches!(reply, Reply::Copies { .. }),
         }
     }
 
@@ -250,7 +338,11 @@ impl Call {
             | Self::Balances
             | Self::Read { .. }
             | Self::Get { .. }
-            | Self::Count => true,
+            | Self::Count
+            | Self::ReadEvents { .. }
+            | Self::ReadHead { .. }
+            | Self::Poll
+            | Self::ReadCopies => true,
             Self::Transact { steps } => steps.iter().all(|step| matches!(step, Step::Read { .. })),
             Self::Register { .. }
             | Self::Drop { .. }
@@ -261,9 +353,17 @@ impl Call {
             | Self::Cas { .. }
             | Self::Upsert { .. }
             | Self::Tombstone { .. }
-            | Self::Increment { .. } => false,
+            | Self::Increment { .. }
+            | Self::AppendEvents { .. }
+            | Self::Consume { .. } => false,
         }
     }
+}
+
+/// Whether a reply acknowledges an append, with a version for each event or for none.
+fn is_appended(events: &[NewEvent], reply: &Reply) -> bool {
+    matches!(reply, Reply::Appended { versions } if versions.len() == events.len())
+        || *reply == Reply::Done
 }
 
 /// Whether there is a list for each read, and nothing for each append.

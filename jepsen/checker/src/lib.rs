@@ -8,7 +8,7 @@
 //! black-box checker.
 //!
 //! Reading order: [`call`], [`history`], [`verdict`], then the checkers: [`linear`] (W1, W5, rows), [`append`]
-//! (W2), [`sets`] (W3), [`bank`] (W4), [`sessions`] (W6); and [`oracle`],
+//! (W2), [`sets`] (W3), [`bank`] (W4), [`sessions`] (W6), [`streams`] (W11); and [`oracle`],
 //! the second opinion.
 
 pub mod append;
@@ -21,9 +21,10 @@ pub mod linear;
 pub mod oracle;
 pub mod sessions;
 pub mod sets;
+pub mod streams;
 pub mod verdict;
 
-pub use call::{Call, Dataset, Reply, Step, Versioned};
+pub use call::{Call, CopiedEvent, Dataset, NewEvent, Reply, Step, StoredEvent, Versioned};
 pub use error::Error;
 pub use history::{Action, Event, History, LogIndex, NodeId, OpId, Operation, Outcome, ProcessId};
 pub use verdict::{Anomaly, Cycle, CycleClass, CycleOrder, Doubt, Evidence, Verdict};

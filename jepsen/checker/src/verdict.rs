@@ -87,6 +87,20 @@ pub enum Anomaly {
     DoubleApply,
     /// One command of a session has two answers.
     DifferentReply,
+    /// The versions of a stream, or the positions of a table, skip a number.
+    Gap,
+    /// The order of positions contradicts that of versions, or that in which a feed delivers them.
+    OutOfOrder,
+    /// An append began after another one committed, and has the lower position.
+    RealTimeOrder,
+    /// Two acknowledged appends have one version of a stream.
+    SharedVersion,
+    /// A consumer processed an event twice.
+    ProcessedTwice,
+    /// A consumer processed an event after one with a higher position.
+    ProcessedOutOfOrder,
+    /// A consumer is past an event that it has not processed.
+    NeverProcessed,
     /// Two acknowledged writes have one index.
     SharedIndex,
     /// An operation began after another ended, and has the lower index.

@@ -156,7 +156,7 @@ mod tests {
         let all = Args::try_parse_from(["x"]).expect("nothing is needed");
         assert_eq!(all.nemesis.list, Mode::ALL);
         assert_eq!(all.time(), Duration::from_secs(180));
-        for wrong in [["x", "--nemesis", "storm"], ["x", "--workload", "w11"]] {
+        for wrong in [["x", "--nemesis", "storm"], ["x", "--workload", "w12"]] {
             assert_eq!(Args::try_parse_from(wrong).map(drop).ok(), None, "{wrong:?}");
         }
     }

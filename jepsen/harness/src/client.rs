@@ -17,7 +17,9 @@ use tonic::{Request, Response, Status};
 
 use crate::limits;
 use crate::outcome::Fault;
-use crate::rows::{Decoding, Row, decode_changes, encode};
+use crate::rows::{
+    ConsumerChange, Decoding, Row, decode_changes, decode_consumer_changes, decode_text, encode,
+};
 
 /// A node as clients reach it.
 #[derive(Debug, Clone)]
@@ -240,6 +242,37 @@ impl Lake {
         Ok((executed.count, executed.index))
     }
 
+    /// Runs a statement with `RETURNING`, and returns those rows and the index of the write.
+    pub(crate) async fn execute_returning(
+        &self,
+        write: &Write<'_>,
+        sql: String,
+    ) -> Result<Answer, Fault> {
+        let message = v1::ExecuteRequest { caller: write.caller(), sql };
+        let mut client = self.client.clone();
+        let executed = self.answer(client.execute(self.request(message))).await?;
+        let mut decoding = Decoding::default();
+        decoding.take(executed.arrow_stream)?;
+        Ok(Answer { index: executed.index, rows: decoding.finish()? })
+    }
+
+    /// Returns the first value of a query's result as text, and the index that it was read at.
+    pub(crate) async fn query_text(&self, sql: &str) -> Result<(Option<String>, u64), Fault> {
+        let message = v1::QueryRequest { sql: sql.to_owned(), ..v1::QueryRequest::default() };
+        let mut client = self.client.clone();
+        let call = async move {
+            let mut messages = client.query(self.request(message)).await?.into_inner();
+            let (mut bytes, mut index) = (Vec::new(), None);
+            while let Some(message) = messages.message().await? {
+                index = index.or(message.index);
+                bytes.extend_from_slice(&message.arrow_stream);
+            }
+            let index = index.ok_or_else(|| Fault::unusable("the result has no index"))?;
+            Ok((decode_text(&bytes)?, index))
+        };
+        self.bounded(call).await
+    }
+
     pub(crate) async fn query(&self, sql: &str, reading: Reading) -> Result<Answer, Fault> {
         let message = v1::QueryRequest {
             sql: sql.to_owned(),
@@ -280,6 +313,32 @@ impl Lake {
             let batch = messages.message().await?.ok_or_else(Fault::silence)?;
             let changes = decode_changes(&batch.arrow_stream);
             Ok((batch.cursor, changes.map_err(|error| Fault::unusable(error.to_string()))?))
+        };
+        self.bounded(call).await
+    }
+
+    /// Reads a consumer's feed until a message ends with a whole write, and returns its cursor.
+    pub(crate) async fn next_of_consumer(
+        &self,
+        consumer: &str,
+        cursor: &str,
+    ) -> Result<(String, Vec<ConsumerChange>), Fault> {
+        let message = v1::FollowChangesRequest {
+            consumer: Some(consumer.to_owned()),
+            cursor: Some(cursor.to_owned()),
+            ..v1::FollowChangesRequest::default()
+        };
+        let mut client = self.client.clone();
+        let call = async move {
+            let mut messages = client.follow_changes(self.request(message)).await?.into_inner();
+            let mut changes = Vec::new();
+            loop {
+                let batch = messages.message().await?.ok_or_else(Fault::silence)?;
+                changes.extend(decode_consumer_changes(&batch.arrow_stream)?);
+                if changes.last().is_none_or(|change| change.cursor.is_some()) {
+                    return Ok((batch.cursor, changes));
+                }
+            }
         };
         self.bounded(call).await
     }

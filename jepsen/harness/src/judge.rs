@@ -10,7 +10,7 @@ use alluvium_checker::linear::{Budget, Datasets, Model, Registers, Rows};
 use alluvium_checker::oracle::{self, Agreement};
 use alluvium_checker::{
     Action, Anomaly, Doubt, Event, Evidence, History, Outcome, Reply, Verdict, append, bank,
-    linear, sessions, sets,
+    linear, sessions, sets, streams,
 };
 use alluvium_stdx::{Clock, SystemClock, spawn};
 
@@ -22,6 +22,7 @@ use crate::verdict::{Finding, Findings};
 use crate::witness::{self, Witness};
 use crate::workloads::{
     Workload, bank as bank_books, kind_of, lists, registers, sessions as numbered,
+    streams as stream_books,
 };
 
 /// Judges everything.
@@ -121,6 +122,11 @@ fn opinions(
         registers::REGISTERS => keyed("registers", &Registers, history, budget),
         registers::ROWS => keyed("rows", &Rows, history, budget),
         "w6" => ("sessions", sessions::check(history), Some(oracle::sessions(history))),
+        // The indexes show only some of the anomalies, so the two checks cannot be compared.
+        stream_books::PREFIX => {
+            let parts = [streams::check(history), streams::check_indexes(history)];
+            ("streams", Verdict::merge(parts), None)
+        }
         _other => ("none", Verdict::Unknown(Doubt::Empty), None),
     }
 }
@@ -201,7 +207,8 @@ fn answers(record: &Record) -> Findings {
             Some(TORN) => ("torn-description", "said of an index what came later"),
             Some(_) | None => continue,
         };
-        let detail = format!("{}: node {} {what}", trace.book, trace.node);
+        let message = trace.message.as_deref().unwrap_or_default();
+        let detail = format!("{}: node {} {what}: {message}", trace.book, trace.node);
         found.push(Finding::anomaly(source, detail, Some(trace.end_ns)));
     }
     found

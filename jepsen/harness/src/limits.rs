@@ -35,6 +35,10 @@ pub(crate) const BOOK_OPERATIONS_MAX: u64 = 160;
 pub(crate) const BOOK_DOUBTS_MAX: u64 = 6;
 /// Elements that one set gets.
 pub(crate) const SET_ELEMENTS_MAX: u64 = 250;
+/// Steps of clients on one stream table.
+pub(crate) const STREAM_OPERATIONS_MAX: u64 = 200;
+/// Stream tables in a run. Each has a consumer, and a cluster can have at most 1,024 of those.
+pub(crate) const STREAM_BOOKS_MAX: u64 = 1_000;
 /// Steps of a search for each subject.
 pub(crate) const SEARCH_STEPS_MAX: u64 = 3_000_000;
 /// How long the judges of a run may think.

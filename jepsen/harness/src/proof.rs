@@ -33,6 +33,7 @@ const ANSWERS: &[&str] = &[
     "registers",
     "rows",
     "sessions",
+    "streams",
     "snapshots",
     "questions",
     "index order",

@@ -170,10 +170,9 @@ impl Recorder {
         }
     }
 
-    /// Returns the books whose names begin so, in order.
-    pub(crate) fn books(&self, prefix: &str) -> Vec<String> {
-        let books = self.books.borrow();
-        books.keys().filter(|name| name.starts_with(prefix)).cloned().collect()
+    /// Returns the names of all books, in order.
+    pub(crate) fn books(&self) -> Vec<String> {
+        self.books.borrow().keys().cloned().collect()
     }
 
     /// Returns the history of one book.

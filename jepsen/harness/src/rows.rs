@@ -67,15 +67,53 @@ impl Decoding {
 /// Decodes a message of the change feed, whose columns begin with `_cursor`, `_index`, `_change`.
 pub(crate) fn decode_changes(stream: &[u8]) -> Result<Vec<(String, Row)>, ArrowError> {
     let mut changes = Vec::new();
-    if stream.is_empty() {
-        return Ok(changes);
-    }
-    for batch in StreamReader::try_new(stream, None)? {
-        let batch = batch?;
+    for batch in batches_of(stream)? {
         let kinds = batch.column(2).as_string::<i32>().iter().flatten().map(str::to_owned);
         changes.extend(kinds.zip(rows_of(&batch)?.into_iter().map(|mut row| row.split_off(3))));
     }
     Ok(changes)
+}
+
+/// A row of a consumer's feed.
+#[derive(Debug)]
+pub(crate) struct ConsumerChange {
+    /// The position after it, if it ends a write or the snapshot.
+    pub(crate) cursor: Option<String>,
+    pub(crate) kind: String,
+    pub(crate) row: Row,
+}
+
+/// Decodes a message of a consumer's feed: `_cursor`, `_table`, `_index`, `_change`, then the row.
+pub(crate) fn decode_consumer_changes(stream: &[u8]) -> Result<Vec<ConsumerChange>, Fault> {
+    let decode = || -> Result<Vec<ConsumerChange>, ArrowError> {
+        let mut changes = Vec::new();
+        for batch in batches_of(stream)? {
+            let labels = texts(batch.column(0))?.into_iter().zip(texts(batch.column(3))?);
+            for ((cursor, kind), mut row) in labels.zip(rows_of(&batch)?) {
+                let (kind, row) = (kind.unwrap_or_default(), row.split_off(4));
+                changes.push(ConsumerChange { cursor, kind, row });
+            }
+        }
+        Ok(changes)
+    };
+    decode().map_err(|error| Fault::unusable(error.to_string()))
+}
+
+/// Returns the first value of a result as text, if it has one.
+pub(crate) fn decode_text(stream: &[u8]) -> Result<Option<String>, Fault> {
+    let unreadable = |error: ArrowError| Fault::unusable(error.to_string());
+    let batches = batches_of(stream).map_err(unreadable)?;
+    let Some(batch) = batches.iter().find(|batch| batch.num_rows() > 0) else { return Ok(None) };
+    Ok(texts(batch.column(0)).map_err(unreadable)?.swap_remove(0))
+}
+
+fn batches_of(stream: &[u8]) -> Result<Vec<RecordBatch>, ArrowError> {
+    if stream.is_empty() { Ok(Vec::new()) } else { StreamReader::try_new(stream, None)?.collect() }
+}
+
+fn texts(column: &ArrayRef) -> Result<Vec<Option<String>>, ArrowError> {
+    let column = cast(column, &DataType::Utf8)?;
+    Ok(column.as_string::<i32>().iter().map(|text| text.map(str::to_owned)).collect())
 }
 
 fn rows_of(batch: &RecordBatch) -> Result<Vec<Row>, ArrowError> {

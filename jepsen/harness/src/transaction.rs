@@ -56,7 +56,8 @@ async fn bounded<T>(
 ) -> Result<T, Fault> {
     let result = timeout(CALL_DEADLINE, call).await.map_err(|_elapsed| Fault::silence())?;
     result.map_err(|error| {
-        let is_conflict = error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE);
+        let conflicts = [SqlState::T_R_SERIALIZATION_FAILURE, SqlState::UNIQUE_VIOLATION];
+        let is_conflict = error.code().is_some_and(|code| conflicts.contains(code));
         let server = error.as_db_error();
         Fault {
             certainty: if is_conflict { Certainty::Definite } else { Certainty::Ambiguous },

@@ -242,7 +242,8 @@ impl Backstage {
         client.bind(at);
         let node = self.casting.addresses[at].node.0;
         let mut missing = Reviews::new();
-        let mut books = self.stage.recorder.books(workload.name());
+        let mut books = self.stage.recorder.books();
+        books.retain(|book| workload.owns(book));
         books.retain(|book| !book.starts_with("w4travel") && !book.starts_with("w6misuse"));
         if books.is_empty() {
             books.push(workload.name().to_owned());
@@ -273,7 +274,7 @@ impl Backstage {
 
     fn strike(self) -> Record {
         let recorder = &self.stage.recorder;
-        let books = recorder.books("");
+        let books = recorder.books();
         let histories = books.into_iter().map(|book| {
             let history = recorder.history(&book);
             (book, history)

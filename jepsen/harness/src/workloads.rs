@@ -1,4 +1,4 @@
-//! The workloads of clients: one module for each, W1 to W8.
+//! The workloads of clients: one module for each, W1 to W8 and W11.
 //!
 //! Each fills books with operations of one kind, reads all of its books through every node at the
 //! end, and names the checkers for them. The names of a workload's books begin with its own.
@@ -18,6 +18,7 @@ pub(crate) mod maintenance;
 pub(crate) mod registers;
 pub(crate) mod sessions;
 pub(crate) mod sets;
+pub(crate) mod streams;
 pub(crate) mod table;
 
 /// Which one. W9 (clones and the change feed) is part of W3, and W10 is W1 and W2 while members change.
@@ -40,14 +41,16 @@ pub(crate) enum Workload {
     W7,
     /// Random questions, against the rows that the log says there are.
     W8,
+    /// Racing appends to a stream table, and competing instances of its consumer.
+    W11,
     /// Seals, compactions and expiries beside the others. Nobody selects it: it always runs.
     Maintenance,
 }
 
 impl Workload {
     /// Those that can be selected.
-    pub(crate) const ALL: [Self; 8] =
-        [Self::W1, Self::W2, Self::W3, Self::W4, Self::W5, Self::W6, Self::W7, Self::W8];
+    pub(crate) const ALL: [Self; 9] =
+        [Self::W1, Self::W2, Self::W3, Self::W4, Self::W5, Self::W6, Self::W7, Self::W8, Self::W11];
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
@@ -59,6 +62,7 @@ impl Workload {
             Self::W6 => "w6",
             Self::W7 => "w7",
             Self::W8 => "w8",
+            Self::W11 => "w11",
             Self::Maintenance => "maintenance",
         }
     }
@@ -73,14 +77,21 @@ impl Workload {
             Self::W6 => "sessions",
             Self::W7 => "snapshots",
             Self::W8 => "questions",
+            Self::W11 => "streams",
             Self::Maintenance => "files",
         }
     }
 
-    /// How many of ten clients are its own.
+    /// Whether a book is one of its own: `w2blind-0001` is of W2, but `w11-0001` is not of W1.
+    pub(crate) fn owns(self, book: &str) -> bool {
+        let rest = book.strip_prefix(self.name());
+        rest.is_some_and(|rest| !rest.starts_with(|next: char| next.is_ascii_digit()))
+    }
+
+    /// How many of twelve clients are its own.
     const fn weight(self) -> usize {
         match self {
-            Self::W3 | Self::W5 => 2,
+            Self::W3 | Self::W5 | Self::W11 => 2,
             Self::W1 | Self::W2 | Self::W4 | Self::W6 | Self::W7 | Self::W8 => 1,
             Self::Maintenance => 0,
         }
@@ -124,6 +135,7 @@ pub(crate) struct Shared {
     pub(crate) bank: bank::Shared,
     pub(crate) registers: registers::Shared,
     pub(crate) sessions: sessions::Shared,
+    pub(crate) streams: streams::Shared,
     pub(crate) table: table::Shared,
 }
 
@@ -145,6 +157,7 @@ pub(crate) async fn step(client: &mut Client<'_>, shared: &Shared) {
         Workload::W5 => registers::step(client, &shared.registers).await,
         Workload::W6 => sessions::step(client, &shared.sessions).await,
         Workload::W7 | Workload::W8 => table::step(client, &shared.table).await,
+        Workload::W11 => streams::step(client, &shared.streams).await,
         Workload::Maintenance => maintenance::step(client, shared).await,
     }
 }
@@ -159,6 +172,7 @@ pub(crate) async fn read_book(client: &mut Client<'_>, shared: &Shared, book: &s
         Workload::W5 => registers::read_all(client, book).await,
         Workload::W6 => sessions::count(client, book).await,
         Workload::W7 | Workload::W8 => table::ask(client, &shared.table, false).await,
+        Workload::W11 => streams::read_all(client, &shared.streams, book).await,
         Workload::Maintenance => Ending::Ok,
     }
 }
@@ -265,7 +279,15 @@ mod tests {
         assert_eq!(Workload::parse_list("w5, w3,w5"), Ok(vec![Workload::W3, Workload::W5]));
         assert_eq!(Workload::parse_list("w10"), Ok(vec![Workload::W1, Workload::W2]));
         assert_eq!(Workload::parse_list("w9"), Ok(vec![Workload::W3]));
-        assert_eq!(Workload::parse_list("w11"), Err("no workload is called `w11`".to_owned()));
+        assert_eq!(Workload::parse_list("w12"), Err("no workload is called `w12`".to_owned()));
+    }
+
+    #[test]
+    fn a_book_belongs_to_one_workload() {
+        for (book, owner) in [("w1-0001", "w1"), ("w11-0001", "w11"), ("w4travel-0002", "w4")] {
+            let owners = Workload::ALL.into_iter().filter(|workload| workload.owns(book));
+            assert_eq!(Vec::from_iter(owners.map(Workload::name)), [owner]);
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use std::fmt;
 
 use super::{Action, Event, History, Operation, Outcome};
-use crate::call::{Call, Dataset, Reply, Step, Versioned};
+use crate::call::{Call, Dataset, NewEvent, Reply, Step, StoredEvent, Versioned};
 use crate::error::Error;
 
 impl History {
@@ -72,15 +72,7 @@ fn jepsen_value(event: &Event, call: &Call) -> (&'static str, String) {
             };
             ("register", format!("[{name:?} {{:spec {spec} :incarnation {incarnation}}}]"))
         }
-        Call::Describe { name } => {
-            let dataset = match reply {
-                Some(Reply::Described { dataset: Some(Dataset { spec, incarnation }) }) => {
-                    format!("{{:spec {spec} :incarnation {incarnation}}}")
-                }
-                Some(_) | None => "nil".to_owned(),
-            };
-            ("read", format!("[{name:?} {dataset}]"))
-        }
+        Call::Describe { name } => ("read", format!("[{name:?} {}]", description(reply))),
         Call::Drop { name, incarnation } => ("drop", format!("[{name:?} {incarnation}]")),
         Call::Transact { steps } => {
             ("txn", Transaction { steps, lists: lists_of(event) }.to_string())
@@ -123,7 +115,50 @@ fn jepsen_value(event: &Event, call: &Call) -> (&'static str, String) {
             Some(Reply::Counted { count }) => ("read", count.to_string()),
             Some(_) | None => ("read", "nil".to_owned()),
         },
+        Call::AppendEvents { events } => ("append", new_events(events, reply)),
+        Call::ReadEvents { after } => ("read", format!("[{after} {}]", stream_reply(reply))),
+        Call::ReadHead { stream } => ("head", format!("[{stream} {}]", stream_reply(reply))),
+        Call::Poll => ("poll", stream_reply(reply)),
+        Call::Consume { attempt, values } => {
+            ("consume", format!("[{attempt} {}]", vector(Some(values))))
+        }
+        Call::ReadCopies => ("copies", stream_reply(reply)),
     }
+}
+
+fn description(reply: Option<&Reply>) -> String {
+    match reply {
+        Some(Reply::Described { dataset: Some(Dataset { spec, incarnation }) }) => {
+            format!("{{:spec {spec} :incarnation {incarnation}}}")
+        }
+        Some(_) | None => "nil".to_owned(),
+    }
+}
+
+/// Writes each event as `[stream version value]`.
+fn new_events(events: &[NewEvent], reply: Option<&Reply>) -> String {
+    let chosen = match reply {
+        Some(Reply::Appended { versions }) => versions.as_slice(),
+        Some(_) | None => &[],
+    };
+    let parts = events.iter().enumerate().map(|(nth, NewEvent { stream, version, value })| {
+        format!("[{stream} {} {value}]", nil_or(version.or(chosen.get(nth).copied())))
+    });
+    format!("[{}]", Vec::from_iter(parts).join(" "))
+}
+
+/// Writes each event as `[position stream version value]`, and each copy as `[attempt value]`.
+fn stream_reply(reply: Option<&Reply>) -> String {
+    let event = |it: &StoredEvent| vector(Some(&[it.position, it.stream, it.version, it.value]));
+    let parts: Vec<String> = match reply {
+        Some(Reply::Events { events }) => events.iter().map(event).collect(),
+        Some(Reply::Copies { copies }) => {
+            copies.iter().map(|it| vector(Some(&[it.attempt, it.value]))).collect()
+        }
+        Some(Reply::Head { version }) => return version.to_string(),
+        Some(_) | None => return "nil".to_owned(),
+    };
+    format!("[{}]", parts.join(" "))
 }
 
 fn line(index: usize, event: &Event, function: &str, value: &dyn fmt::Display) -> String {
@@ -199,7 +234,13 @@ fn register_key(operation: &Operation) -> Result<u64, Error> {
         | Call::Tombstone { .. }
         | Call::Get { .. }
         | Call::Increment { .. }
-        | Call::Count => Err(Error::Foreign { operation: operation.id.0, format: "Knossos" }),
+        | Call::Count
+        | Call::AppendEvents { .. }
+        | Call::ReadEvents { .. }
+        | Call::ReadHead { .. }
+        | Call::Poll
+        | Call::Consume { .. }
+        | Call::ReadCopies => Err(Error::Foreign { operation: operation.id.0, format: "Knossos" }),
     }
 }
 
@@ -217,6 +258,6 @@ fn register_value(event: &Event, call: &Call) -> (&'static str, String) {
     ("read", nil_or(value))
 }
 
-fn nil_or(value: Option<i64>) -> String {
+fn nil_or(value: Option<impl fmt::Display>) -> String {
     value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
 }

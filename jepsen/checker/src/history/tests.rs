@@ -221,6 +221,37 @@ mod round_trip {
 }
 
 #[test]
+fn the_calls_of_a_stream_table_are_written_as_edn_and_as_lines() {
+    use crate::{CopiedEvent, NewEvent, StoredEvent};
+
+    let append =
+        Call::AppendEvents { events: vec![NewEvent { stream: 5, version: None, value: 7 }] };
+    let events = vec![StoredEvent { position: 2, stream: 5, version: 1, value: 7 }];
+    let copies = vec![CopiedEvent { attempt: 8, value: 7 }];
+    let written = history([
+        ok(0, 1..2, append, Reply::Appended { versions: vec![1] }, 1),
+        ok(0, 3..4, Call::ReadEvents { after: 1 }, Reply::Events { events }, 1),
+        ok(0, 5..6, Call::ReadHead { stream: 5 }, Reply::Head { version: 1 }, 1),
+        ok(0, 7..8, Call::Consume { attempt: 8, values: vec![7] }, Reply::Done, 2),
+        ok(0, 9..10, Call::Poll, Reply::Events { events: Vec::new() }, 2),
+        ok(0, 11..12, Call::ReadCopies, Reply::Copies { copies }, 2),
+    ]);
+    let edn = written.jepsen_edn();
+    for expected in [
+        ":append :value [[5 nil 7]]}",
+        ":append :value [[5 1 7]]}",
+        ":read :value [1 [[2 5 1 7]]]}",
+        ":head :value [5 1]}",
+        ":consume :value [8 [7]]}",
+        ":poll :value []}",
+        ":copies :value [[8 7]]}",
+    ] {
+        assert!(edn.contains(expected), "{expected} is not in {edn}");
+    }
+    assert_eq!(History::read_jsonl(text(&written).as_bytes()).expect("its own lines"), written);
+}
+
+#[test]
 fn every_call_has_its_operation_of_jepsen() {
     let described = Dataset { spec: 5, incarnation: 7 };
     let balances = [(0, 10), (1, -2)].into();

@@ -81,7 +81,7 @@ fn items(history: &History) -> Vec<Item> {
                 end: operation.settled_ns(),
                 index: operation.answer().map(|(_, index)| index),
                 is_entry: !operation.call.is_read(),
-                may_share: matches!(operation.call, Call::Add { .. }),
+                may_share: matches!(operation.call, Call::Add { .. } | Call::AppendEvents { .. }),
             });
         }
     }

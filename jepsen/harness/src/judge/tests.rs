@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alluvium_checker::{Call, NodeId, ProcessId, Step, Versioned};
+use alluvium_checker::{Call, NewEvent, NodeId, ProcessId, Step, Versioned};
 
 use super::*;
 use crate::outcome::Fault;
@@ -34,7 +34,7 @@ impl Script {
     }
 
     fn record(&self) -> Record {
-        let books = self.recorder.books("").into_iter();
+        let books = self.recorder.books().into_iter();
         Record {
             histories: books
                 .map(|book| {
@@ -67,6 +67,16 @@ fn elements(elements: &[u64], index: u64) -> Told {
 }
 
 const SCAN: Call = Call::Scan { set: 1 };
+
+#[test]
+fn a_lost_event_of_a_stream_table_is_an_anomaly() {
+    let script = Script::new();
+    let events = vec![NewEvent { stream: 0, version: None, value: 1 }];
+    script.call("w11-0001", &Call::AppendEvents { events }, &Ok((Reply::Done, 3)));
+    let empty = Ok((Reply::Events { events: Vec::new() }, 4));
+    script.call("w11-0001", &Call::ReadEvents { after: 0 }, &empty);
+    assert_eq!(script.found(), [(Weight::Anomaly, "streams".to_owned())]);
+}
 
 #[test]
 fn a_right_history_has_no_finding() {

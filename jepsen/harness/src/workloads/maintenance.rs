@@ -1,11 +1,11 @@
 //! Seals, compactions and expiries that run beside the workloads, as in production.
 //!
-//! They change no visible row. Only sets are expired, and only up to some time ago, so that
-//! historical reads still succeed.
+//! They change no visible row. Only sets and stream tables are expired, and only up to some time
+//! ago, so that historical reads still succeed. A consumer must hold the history that it needs.
 
 use std::time::Duration;
 
-use super::{Shared, Workload, book, lists, registers, sets, table};
+use super::{Shared, Workload, book, lists, registers, sets, streams, table};
 use crate::recorder::{Ending, Trace};
 use crate::stage::Client;
 
@@ -19,7 +19,8 @@ pub(crate) async fn step(client: &mut Client<'_>, shared: &Shared) {
         3..=4 => Some(table::NAME.to_owned()),
         _ => Some(book(if client.prng.one_in(2) { registers::ROWS } else { lists::BLIND }, 1)),
     };
-    let Some(name) = name else {
+    let events = shared.streams.rotation.some(client).filter(|_| client.prng.one_in(4));
+    let Some(name) = events.map(|number| book(streams::PREFIX, number)).or(name) else {
         tokio::time::sleep(Duration::from_millis(100)).await;
         return;
     };
@@ -27,7 +28,7 @@ pub(crate) async fn step(client: &mut Client<'_>, shared: &Shared) {
     let told = match client.prng.below(8) {
         0..=3 => lake.seal(&name).await,
         4..=6 => lake.compact(&name).await,
-        _ if name.starts_with(sets::PREFIX) => {
+        _ if name.starts_with(sets::PREFIX) || events.is_some() => {
             let floor = client.stage.seen.get().saturating_sub(FLOOR_DISTANCE);
             lake.expire(&name, Some(floor.max(1))).await
         }

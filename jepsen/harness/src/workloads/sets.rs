@@ -106,7 +106,10 @@ async fn add_pipelined(
 }
 
 /// Returns the outcome of a write that was sent twice with one sequence number.
-fn one_outcome(first: Result<u64, Fault>, retry: Result<u64, Fault>) -> Result<u64, Fault> {
+pub(super) fn one_outcome(
+    first: Result<u64, Fault>,
+    retry: Result<u64, Fault>,
+) -> Result<u64, Fault> {
     match (first, retry) {
         (Ok(first), Ok(retry)) if first != retry => {
             Err(Fault::wrong(format!("a write at index {first} was repeated at index {retry}")))
