@@ -99,3 +99,17 @@ fn nodes_agree_on_requested_trials_and_profile_options() {
     }
     assert!(5 < tunings && 0 < profiles, "only {tunings} tunings and {profiles} profiles");
 }
+
+#[test]
+fn one_of_two_racing_appends_or_advances_wins_and_positions_are_dense() {
+    let outcomes = [1382, 2463].map(|seed| {
+        let outcome = run(Plan::from_seed(seed), false);
+        assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
+        outcome
+    });
+    let appends = ["appends", "combined", "transactions", "conflicts", "renumbered", "replays"];
+    for case in appends.into_iter().chain(["advances", "lost advances", "files", "sweeps"]) {
+        let name = format!("streams: {case}");
+        assert!(outcomes.iter().any(|it| it.counts.contains_key(name.as_str())), "no {name}");
+    }
+}

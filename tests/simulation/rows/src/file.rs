@@ -191,7 +191,7 @@ impl TableWriter for ParquetTableWriter {
             let length = u32::try_from(row.len()).expect("an entry is shorter");
             self.bytes.extend_from_slice(&index.to_le_bytes());
             self.bytes.extend_from_slice(&length.to_le_bytes());
-            self.bytes.extend_from_slice(row);
+            self.bytes.extend_from_slice(&row);
             self.rows += 1;
         }
         Ok(())

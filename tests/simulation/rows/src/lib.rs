@@ -27,7 +27,7 @@ pub use file::{
     Verified, WrittenFile, open, row_groups, verify, verify_with_stats,
 };
 pub use row::{
-    INDEX_COLUMN, KeyEncoder, Row, adapt, decode_body, row_hash, row_hashes, rows_in, rows_part,
-    to_arrow, with_index,
+    EVENT_BYTES, INDEX_COLUMN, KeyEncoder, Row, adapt, decode_body, row_hash, row_hashes, rows_in,
+    rows_part, to_arrow, with_index, with_position,
 };
 pub use sort::{SortedRows, Sorter};

@@ -1,10 +1,11 @@
 //! A row: who wrote it, its number there, its key, and some filling.
 //!
-//! Invariant: an entry has one row, which is all that its body says of rows.
+//! An entry has one row, which is its whole body, or several events of a stream table. An event has
+//! no key: once it has a position, that takes the key's place.
 
 use std::sync::Arc;
 
-use alluvium_types::{KeyValue, Schema, encode_key};
+use alluvium_types::{KeyValue, POSITION_COLUMN, Schema, encode_key};
 use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -16,6 +17,8 @@ use crate::datatypes::{self, SchemaRef, UInt64Type};
 pub const INDEX_COLUMN: &str = "__alluvium_index";
 /// Bytes of the name of a row's writer, of its number, and of its key.
 const WORD_BYTES: usize = 8;
+/// The length of a row of a stream table.
+pub const EVENT_BYTES: usize = 3 * WORD_BYTES;
 
 /// What a row says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,7 +27,7 @@ pub struct Row {
     pub client: u64,
     /// Which of that one's.
     pub number: u64,
-    /// Its key; zero where the dataset has none.
+    /// Its key, or the position of an event; zero where the dataset has none.
     pub key: u64,
 }
 
@@ -57,10 +60,19 @@ impl Row {
     }
 }
 
-/// Returns the schema of batches of a dataset.
+/// Returns an event with its position.
 #[must_use]
-pub fn to_arrow(_schema: &Schema) -> SchemaRef {
-    Arc::new(datatypes::Schema(vec!["row".to_owned()]))
+pub fn with_position(event: &[u8], position: u64) -> Bytes {
+    [&event[..2 * WORD_BYTES], &position.to_le_bytes()].concat().into()
+}
+
+/// Returns the schema of batches of a dataset. The first column has the whole rows. A stream table
+/// also has its other columns, because positions are filled in by their column number.
+#[must_use]
+pub fn to_arrow(schema: &Schema) -> SchemaRef {
+    let others = schema.fields.iter().skip(1).filter(|_| schema.field(POSITION_COLUMN).is_some());
+    let names = ["row".to_owned()].into_iter().chain(others.map(|it| it.name.clone()));
+    Arc::new(datatypes::Schema(names.collect()))
 }
 
 /// Returns a schema with the hidden column behind.
@@ -85,7 +97,12 @@ pub fn rows_part(body: &Bytes, rows_bytes: u32) -> Result<Bytes, Error> {
 /// [`Error::Truncated`].
 pub fn decode_body(body: &Bytes, schema: &SchemaRef) -> Result<RecordBatch, Error> {
     Row::parse(body).ok_or(Error::Truncated)?;
-    RecordBatch::try_new(Arc::clone(schema), vec![Arc::new(Column::Rows(vec![body.clone()]))])
+    let row_bytes = if schema.0.len() == 1 { body.len() } else { EVENT_BYTES };
+    let rows = Vec::from_iter(body.chunks(row_bytes).map(|row| body.slice_ref(row)));
+    let zeros = Arc::new(Column::from_value(0, rows.len()));
+    let mut columns = vec![zeros; schema.0.len()];
+    columns[0] = Arc::new(Column::Rows(rows));
+    RecordBatch::try_new(Arc::clone(schema), columns)
 }
 
 /// Brings rows of one schema under another one.
@@ -101,7 +118,7 @@ pub fn adapt(rows: &RecordBatch, _from: &Schema, _to: &Schema) -> Result<RecordB
 /// # Errors
 /// [`Error::Missing`] without a column of indexes.
 pub fn row_hashes(rows: &RecordBatch) -> Result<Vec<u128>, Error> {
-    Ok(indexed(rows)?.map(|(row, index)| row_hash(row, index)).collect())
+    Ok(indexed(rows)?.map(|(row, index)| row_hash(&row, index)).collect())
 }
 
 /// Returns the hash of a row with its index.
@@ -118,17 +135,22 @@ pub fn row_hash(row: &[u8], index: u64) -> u128 {
 /// # Errors
 /// As [`row_hashes`]; [`Error::Truncated`].
 pub fn rows_in(rows: &RecordBatch) -> Result<Vec<(u64, Row)>, Error> {
-    let row = |(row, index): (&Bytes, u64)| Ok((index, Row::parse(row).ok_or(Error::Truncated)?));
+    let row = |(row, index): (Bytes, u64)| Ok((index, Row::parse(&row).ok_or(Error::Truncated)?));
     indexed(rows)?.map(row).collect()
 }
 
-/// Returns each row with its index.
-pub(crate) fn indexed(rows: &RecordBatch) -> Result<impl Iterator<Item = (&Bytes, u64)>, Error> {
+/// Returns each row as a file stores it, with its index.
+pub(crate) fn indexed(rows: &RecordBatch) -> Result<impl Iterator<Item = (Bytes, u64)>, Error> {
     let missing = || Error::Missing { column: INDEX_COLUMN.to_owned() };
     let indexes = rows.column_by_name(INDEX_COLUMN).ok_or_else(missing)?;
     let indexes = indexes.as_primitive::<UInt64Type>().values();
     let content = rows.columns().first().map_or(&[][..], |column| column.rows());
-    Ok(content.iter().zip(indexes.iter().copied()))
+    let positions = rows.column_by_name(POSITION_COLUMN);
+    let stored = content.iter().enumerate().map(move |(nth, row)| match positions {
+        Some(positions) => with_position(row, positions.values()[nth]),
+        None => row.clone(),
+    });
+    Ok(stored.zip(indexes.iter().copied()))
 }
 
 /// Encodes the keys of rows.
@@ -154,7 +176,7 @@ impl KeyEncoder {
         mut f: impl FnMut(usize, &[u8]) -> Result<(), Error>,
     ) -> Result<(), Error> {
         for (place, (row, _)) in indexed(rows)?.enumerate() {
-            let row = Row::parse(row).ok_or(Error::Truncated)?;
+            let row = Row::parse(&row).ok_or(Error::Truncated)?;
             f(place, &row.encoded_key())?;
         }
         Ok(())

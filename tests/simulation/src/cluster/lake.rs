@@ -39,6 +39,7 @@ mod large;
 mod reading;
 mod search;
 mod spoils;
+mod streams;
 
 pub(super) use errands::Errand;
 use reading::Answer;
@@ -63,6 +64,7 @@ pub(super) struct Lake {
     has_clones: bool,
     has_large_writes: bool,
     has_search: bool,
+    has_streams: bool,
     spoiled: Option<Spoiled>,
     /// Who reads now, as of which index, by numbers.
     reads: BTreeMap<u64, (Process, LogIndex)>,
@@ -138,6 +140,7 @@ impl Lake {
                 has_clones: matches!(seed % 80, 46 | 54),
                 has_large_writes: seed % 40 == 30,
                 has_search: matches!(seed % 80, 52 | 68),
+                has_streams: matches!(seed % 80, 22 | 63),
                 spoiled: None,
                 reads: BTreeMap::new(),
                 read: 0,
@@ -306,7 +309,7 @@ impl Cluster {
         lake.common.set_faults(rates, slow_one_in);
         lake.common.break_uploads(self.plan.is_worn);
         let (has_clones, has_large_writes) = (lake.has_clones, lake.has_large_writes);
-        let has_search = lake.has_search;
+        let (has_search, has_streams) = (lake.has_search, lake.has_streams);
         for errand in [Errand::Write, Errand::Tend, Errand::Read, Errand::Spoil] {
             self.errand_within(500_000, errand);
         }
@@ -325,6 +328,9 @@ impl Cluster {
         }
         if has_search {
             self.errand_within(200_000, Errand::Search);
+        }
+        if has_streams {
+            self.errand_within(200_000, Errand::Events);
         }
     }
 
@@ -403,6 +409,7 @@ impl Cluster {
         self.trace.counts.extend(files.into_iter().filter(|_| lake.has_large_writes));
         let search = [("lake: tunings", model.tunings), ("lake: profiles", model.profiles)];
         self.trace.counts.extend(search.into_iter().filter(|_| lake.has_search));
+        self.trace.counts.extend(&model.streams.counts);
         let injected = [
             ("bucket: call without effect", faults.without_effect),
             ("bucket: lost reply", faults.lost_replies),

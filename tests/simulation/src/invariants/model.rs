@@ -13,13 +13,14 @@ use alluvium_state_machine::{
 use alluvium_types::{
     AttestIn, CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Drop, Entry, EntryKind,
     Envelope, ErasureChange, FileId, Incarnation, IndexChange, Keep, KeepChange, KeyBlock, KeySet,
-    LogIndex, Maintenance, NodeId, Outcome, ProfileChange, RowSource, Stage, UploadId,
+    LogIndex, Maintenance, NodeId, Outcome, ProfileChange, Response, RowSource, Stage, UploadId,
 };
 use bytes::Bytes;
 
-use super::Life;
+use super::{Life, Violation};
 
 mod erasure;
+mod streams;
 mod transaction;
 
 /// A row with its index.
@@ -70,6 +71,7 @@ pub(crate) struct Model {
     pub(crate) profiles: u64,
     /// The keys of each erasure.
     erasures: BTreeMap<LogIndex, KeyBlock>,
+    pub(crate) streams: streams::Streams,
 }
 
 /// A command that was taken, with the state before it.
@@ -93,12 +95,12 @@ impl Model {
     }
 
     /// Applies the next entry; `look` sees a command that is taken before it has its effect.
-    pub(crate) fn apply<E>(
+    pub(crate) fn apply(
         &mut self,
         (index, tag): (u64, u128),
         payload: &Bytes,
-        look: impl FnOnce(&Taken<'_>) -> Result<(), E>,
-    ) -> Result<(), E> {
+        look: impl FnOnce(&Taken<'_>) -> Result<(), Violation>,
+    ) -> Result<(), Violation> {
         let entry = Entry::parse(payload.clone()).expect("it is committed");
         let term = u64::try_from(tag >> 64).expect("the upper half");
         let leader = u64::try_from(tag & u128::from(u64::MAX)).expect("the lower half");
@@ -116,26 +118,29 @@ impl Model {
         let result = result.expect("a store in memory has no faults");
         let response = result.responses.into_iter().next().flatten();
         // One that was answered before has its first index, and no effect.
-        let response = response.filter(|response| response.index.0 == index);
-        let taken = command
-            .zip(response)
-            .filter(|(_, response)| !matches!(response.outcome, Outcome::Rejected(_)));
-        if let Some(((envelope, _), _)) = &taken {
+        let is_taken =
+            |it: &Response| it.index.0 == index && !matches!(it.outcome, Outcome::Rejected(_));
+        let answered = command.zip(response);
+        let taken = answered.as_ref().filter(|(_, response)| is_taken(response));
+        if let Some(((envelope, _), _)) = taken {
             look(&Taken { model: self, envelope })?;
         }
-        let rewrite =
-            taken.as_ref().and_then(|((envelope, _), _)| self.rewrite_of(&envelope.command));
+        let rewrite = taken.and_then(|((envelope, _), _)| self.rewrite_of(&envelope.command));
         self.store.commit(result.commit).expect("a store in memory has no faults");
+        if let Some(((envelope, _), response)) = &answered {
+            self.streams.apply(index, envelope, response, &self.store)?;
+        }
         if let Some(((envelope, body), _)) = taken {
-            self.sequences.extend(super::conflicts::sequences_of(&envelope));
-            let mut command = envelope.command;
+            self.sequences.extend(super::conflicts::sequences_of(envelope));
+            let mut command = envelope.command.clone();
             if let Command::Keyed(keyed) = &command {
                 self.keyed += 1;
                 self.shares += keyed.shares.len() as u64;
                 command = keyed.write.command();
             }
             self.count_search(&command);
-            self.take(index, &command, &body);
+            self.take(index, &command, body);
+            self.number_events(index, &command)?;
             self.plan(index, &command);
             rewrite.iter().for_each(|(dataset, plan)| self.replace(*dataset, plan));
         }
@@ -246,7 +251,10 @@ impl Model {
             Command::Append(append) => append.dataset,
             Command::Upsert(upsert) => upsert.dataset,
             Command::Seal(seal) => seal.dataset,
-            Command::Transaction(_) => command.added_rows()[0].0,
+            Command::Transaction(_) => match command.added_rows().first() {
+                Some((dataset, _)) => *dataset,
+                None => return,
+            },
             Command::Maintenance(
                 Maintenance::SealUpload { dataset, .. } | Maintenance::Hold { dataset, .. },
             ) => *dataset,

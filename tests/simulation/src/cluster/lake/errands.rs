@@ -53,6 +53,8 @@ pub(in crate::cluster) enum Errand {
     Large,
     /// A vector index is tuned, or a search profile changes.
     Search,
+    /// Two writers race on a stream table, or it or its consumer is created or dropped.
+    Events,
 }
 
 impl Cluster {
@@ -68,11 +70,12 @@ impl Cluster {
             Errand::Catalog => self.change_catalog(),
             Errand::Large => self.write_large(),
             Errand::Search => self.change_search(),
+            Errand::Events => self.write_events(),
         }
         let most_us = match errand {
             Errand::Write => 60_000,
             Errand::Large | Errand::Tend => 400_000,
-            Errand::Catalog | Errand::Search => 200_000,
+            Errand::Catalog | Errand::Events | Errand::Search => 200_000,
             Errand::Read => 600_000,
             Errand::Spoil | Errand::Move => 2_000_000,
         };

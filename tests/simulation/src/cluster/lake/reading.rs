@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use alluvium_simulated_engine::SimulatedReplica;
 use alluvium_simulated_materialize::{
-    FileContext, TombstoneIndex, file_key, read_delta, storage_digest,
+    FileContext, TombstoneIndex, file_key, read_table_delta, storage_digest,
 };
 use alluvium_simulated_rows::{Projection, open, rows_in};
 use alluvium_state_machine::catalog;
@@ -95,7 +95,8 @@ async fn rows_of(
     for (index, delta) in catalog::deltas(view, dataset, at).map_err(|error| said(&error))? {
         let schema = catalog::schema(view, dataset, delta.schema_version, at);
         let schema = schema.map_err(|error| said(&error))?;
-        let batches = match read_delta(context.log.as_ref(), &delta, index, &schema) {
+        let log = context.log.as_ref();
+        let batches = match read_table_delta(log, view, dataset, &delta, index, &schema) {
             Ok(batches) => batches,
             Err(error) => {
                 // A log that was purged since has its rows in the file that was sealed of them.
