@@ -142,7 +142,7 @@ impl Reader {
         shared.alive()?;
         let entry = shared.index.get(stream, index).ok_or(Error::NotFound { stream, index })?;
         let tag = entry.tag;
-        if let Some(payload) = &entry.payload {
+        if let Some(payload) = entry.payload {
             return Ok(Found::InMemory(Record { index, tag, payload: payload.clone() }));
         }
         let at = entry.at.expect("an entry is in memory or on disk");

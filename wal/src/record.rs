@@ -178,6 +178,7 @@ impl Header {
     ///
     /// # Errors
     /// The [`Defect`] of the header. The payload is not looked at.
+    #[inline]
     pub fn decode(bytes: &[u8; HEADER_LEN]) -> Result<Self, Defect> {
         let mut fields = FieldReader::new(bytes);
         if fields.array() != RECORD_MAGIC {

@@ -10,7 +10,6 @@ use std::fmt;
 use std::io::IoSlice;
 use std::sync::Arc;
 
-use alluvium_stdx::spawn;
 use bytes::Bytes;
 
 use crate::batch::ChainEnd;
@@ -29,13 +28,15 @@ use crate::twin::TwinFile;
 use crate::watermark::WatermarkFile;
 use crate::writer::{self, Active, Fault, Writer};
 
+mod ordered;
 mod replay;
 pub(crate) mod scan;
 pub(crate) mod survey;
 mod torn_tail;
 
+use ordered::in_order;
 use replay::Replay;
-use scan::{Cursor, Sealed};
+use scan::{Cursor, SegmentScan};
 use survey::{Survey, Surveyed};
 use torn_tail::{Tail, Verdict};
 
@@ -195,30 +196,29 @@ fn make(storage: &dyn Storage, options: &Options, survey: &Survey) -> Result<(),
     synced.map_err(|source| poisoned(Fault { operation: IoOperation::SyncDirectory, source }))
 }
 
-fn replay_all(
-    survey: &Survey,
+fn replay_all<'a>(
+    survey: &'a Survey,
     options: &Options,
     workers: usize,
     replay: &mut Replay,
 ) -> Result<(Cursor, Verdict, Tail), Error> {
     let first = survey.run.first().expect("a log has a segment").header;
-    let mut chain = chain_before(&first);
+    let chain = chain_before(&first);
     replay.agrees_with_watermark(chain).map_err(|reason| damaged(first, 0, chain, reason))?;
-    let sealed: Vec<_> = survey.run.iter().zip(survey.run.iter().skip(1)).collect();
     let watch = survey.watermark.map_or(Lsn(0), |watermark| watermark.lsn);
+    let successors = survey.run.iter().skip(1).map(|next| Some(&next.header)).chain([None]);
+    let segments = Vec::from_iter(survey.run.iter().zip(successors));
     // Each is checked on its own, side by side; what they mean is decided in their order.
-    for window in sealed.chunks(workers.max(1)) {
-        let read = spawn::side_by_side("wal-scan", workers, window.to_vec(), |(segment, next)| {
-            let before = chain_before(&segment.header);
-            Sealed::read(cursor_of(segment, options, before), next.header.first_lsn, watch)
-        });
-        for (sealed, (_, next)) in read.into_iter().zip(window) {
-            chain = replay_sealed(sealed, &next.header, replay)?;
-        }
-    }
-    let last = survey.run.last().expect("a log has a segment");
-    let mut cursor = cursor_of(last, options, chain);
-    let reason = replay_open(&mut cursor, replay)?;
+    let scan = |(segment, next): (&Surveyed, Option<&'a SegmentHeader>)| {
+        let cursor = cursor_of(segment, options, chain_before(&segment.header));
+        (SegmentScan::read(cursor, next.map(|next| next.first_lsn), watch), next)
+    };
+    let mut end = None;
+    in_order(workers, segments, scan, |(scanned, next)| {
+        end = replay_segment(scanned, next, replay)?;
+        Ok(())
+    })?;
+    let (mut cursor, reason) = end.expect("the last segment has no successor");
     if let Reason::Record(Defect::NewerVersion(version)) = reason {
         let file = segment_name(cursor.segment.seq);
         return Err(Error::NewerFormat { file, version });
@@ -257,14 +257,13 @@ fn read_failed(cursor: &Cursor, source: std::io::Error) -> Error {
     Error::io(IoOperation::ReadSegment, &segment_name(cursor.segment.seq), source)
 }
 
-/// Replays a segment that has a successor: all of it was synced before the successor's header was
-/// written.
-fn replay_sealed(
-    sealed: Sealed,
-    next: &SegmentHeader,
+/// Replays a segment. For the last one, returns where its chain ends, and why.
+fn replay_segment(
+    scanned: SegmentScan,
+    next: Option<&SegmentHeader>,
     replay: &mut Replay,
-) -> Result<ChainEnd, Error> {
-    let Sealed { records, mut payloads, watched, cursor, fault } = sealed;
+) -> Result<Option<(Cursor, Reason)>, Error> {
+    let SegmentScan { records, mut payloads, watched, cursor, fault } = scanned;
     let (segment, mut before) = (cursor.segment, chain_before(&cursor.segment));
     for (position, kept) in records.iter().enumerate() {
         // Most records are replayed without.
@@ -274,51 +273,24 @@ fn replay_sealed(
             Some(end) => replay.agrees_with_watermark(end),
             None => Ok(()),
         };
+        // An intact record that makes no sense is corrupt wherever it is: no torn write is intact.
         applied
             .and_then(|()| replay.apply(segment.seq, lsn, kept, payload))
             .map_err(|reason| damaged(segment, u64::from(kept.offset), before, reason))?;
         before.lsn = lsn;
     }
-    match fault {
-        Some(Ok(reason)) => {
-            return Err(damaged(cursor.segment, cursor.offset, cursor.chain, reason));
-        }
-        Some(Err(source)) => return Err(read_failed(&cursor, source)),
-        None => {}
+    let fault = fault.transpose().map_err(|source| read_failed(&cursor, source))?;
+    let Some(next) = next else { return Ok(fault.map(|reason| (cursor, reason))) };
+    // All of it was synced before its successor's header was written.
+    if let Some(reason) = fault {
+        return Err(damaged(cursor.segment, cursor.offset, cursor.chain, reason));
     }
     let linked = cursor.next_lsn() == next.first_lsn && cursor.chain.hash == next.prev_hash;
     if cursor.verify_chain && !linked {
         return Err(damaged(*next, 0, cursor.chain, Reason::ChainBroken));
     }
     replay.prove(cursor.chain.lsn);
-    Ok(cursor.chain)
-}
-
-/// Replays the last segment up to the first record that is not there; returns why.
-fn replay_open(cursor: &mut Cursor, replay: &mut Replay) -> Result<Reason, Error> {
-    loop {
-        if let Err(reason) = step(cursor, replay)? {
-            return Ok(reason);
-        }
-    }
-}
-
-fn step(cursor: &mut Cursor, replay: &mut Replay) -> Result<Result<(), Reason>, Error> {
-    let (segment, before, offset) = (cursor.segment, cursor.chain, cursor.offset);
-    let scanned = match cursor.next() {
-        Ok(Ok(scanned)) => scanned,
-        Ok(Err(reason)) => return Ok(Err(reason)),
-        Err(source) => {
-            let name = segment_name(segment.seq);
-            return Err(Error::io(IoOperation::ReadSegment, &name, source));
-        }
-    };
-    // An intact record that makes no sense is damage wherever it stands: no torn write looks like
-    // that.
-    replay
-        .apply_scanned(segment.seq, &scanned)
-        .map_err(|reason| damaged(segment, offset, before, reason))?;
-    Ok(Ok(()))
+    Ok(None)
 }
 
 /// Wipes what remains of a torn write, and writes again what may not have reached the disk.

@@ -13,7 +13,7 @@ use crate::ids::{Lsn, SegmentSeq, StreamId};
 use crate::index::{At, Index};
 use crate::number::sum;
 use crate::record::Kind;
-use crate::recovery::scan::{RecordSummary, Scanned};
+use crate::recovery::scan::RecordSummary;
 use crate::watermark::Watermark;
 
 /// The state of a log while it is replayed.
@@ -45,22 +45,6 @@ impl Replay {
         }
     }
 
-    /// Applies the record at `end` of `segment`.
-    pub(crate) fn apply_scanned(
-        &mut self,
-        segment: SegmentSeq,
-        scanned: &Scanned<'_>,
-    ) -> Result<(), Reason> {
-        self.agrees_with_watermark(scanned.end)?;
-        // An entry's payload stays on disk: copying all of a log at each start would cost more than
-        // reading it.
-        let payload = match scanned.header.kind {
-            Kind::Slot | Kind::Base => Bytes::copy_from_slice(scanned.payload),
-            Kind::Entry | Kind::Truncate | Kind::Purge | Kind::Checkpoint => Bytes::new(),
-        };
-        self.apply(segment, scanned.header.lsn, &RecordSummary::of(scanned), payload)
-    }
-
     /// Applies one record, whose place in the chain was compared with the watermark.
     pub(crate) fn apply(
         &mut self,
@@ -75,7 +59,8 @@ impl Replay {
         let draft = draft_of(kept, payload);
         self.bases.apply(&draft).map_err(|_refusal| Reason::Sequence)?;
         self.spans.apply(&draft, segment);
-        if self.bases.get(draft.stream).and_then(|base| base.live).is_none() {
+        let is_empty = || self.bases.get(draft.stream).and_then(|base| base.live).is_none();
+        if kept.kind != Kind::Entry && is_empty() {
             self.spans.clear(draft.stream);
         }
         self.index.apply(&draft, Some(At { segment, offset: kept.offset }));
@@ -83,7 +68,9 @@ impl Replay {
             self.opens = self.opens.max(kept.index);
         }
         self.records = sum(self.records, 1);
-        self.unproven.push_back((lsn, u64::from(kept.offset)));
+        if self.proven < lsn {
+            self.unproven.push_back((lsn, u64::from(kept.offset)));
+        }
         self.prove(kept.durable);
         Ok(())
     }

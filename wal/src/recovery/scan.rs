@@ -33,6 +33,7 @@ impl Pages {
     }
 
     /// Returns `len` bytes at `offset`, or nothing when they run over the end.
+    #[inline]
     pub(crate) fn at(&mut self, offset: u64, len: u64) -> io::Result<Option<&[u8]>> {
         if self.end < sum(offset, len) {
             return Ok(None);
@@ -73,7 +74,7 @@ pub(crate) struct RecordSummary {
 }
 
 impl RecordSummary {
-    pub(crate) fn of(scanned: &Scanned<'_>) -> Self {
+    fn of(scanned: &Scanned<'_>) -> Self {
         let Header { durable, index, tag, stream, payload_len, slot, kind, all, .. } =
             scanned.header;
         let offset = u32::try_from(scanned.offset).expect("segments are smaller than 4 GiB");
@@ -81,10 +82,10 @@ impl RecordSummary {
     }
 }
 
-/// The records of a segment that has a successor, read on their own, from what its header says of
-/// the chain before it. Their positions are consecutive.
+/// The records of a segment, read on their own, from what its header says of the chain before it.
+/// Their positions are consecutive.
 #[derive(Debug)]
-pub(crate) struct Sealed {
+pub(crate) struct SegmentScan {
     pub(crate) records: Vec<RecordSummary>,
     /// Payloads of the few records that replaying needs them of, by position in `records`.
     pub(crate) payloads: BTreeMap<usize, Bytes>,
@@ -92,42 +93,35 @@ pub(crate) struct Sealed {
     pub(crate) watched: Option<ChainEnd>,
     /// Behind the last record.
     pub(crate) cursor: Cursor,
-    /// Why there are no more records, though the successor's header says that there are.
+    /// Why there are no more records, unless the successor begins with the next one.
     pub(crate) fault: Option<io::Result<Reason>>,
 }
 
-impl Sealed {
-    /// Reads up to the record that the next segment begins with.
-    pub(crate) fn read(cursor: Cursor, next: Lsn, watch: Lsn) -> Self {
-        let mut sealed = Self {
-            records: Vec::new(),
-            payloads: BTreeMap::new(),
-            watched: None,
-            cursor,
-            fault: None,
-        };
-        while sealed.cursor.next_lsn() < next {
-            let scanned = match sealed.cursor.next() {
-                Ok(Ok(scanned)) => scanned,
-                Ok(Err(reason)) => {
-                    sealed.fault = Some(Ok(reason));
-                    break;
+impl SegmentScan {
+    /// Reads up to the record that the next segment begins with, or as far as the chain goes.
+    pub(crate) fn read(mut cursor: Cursor, next: Option<Lsn>, watch: Lsn) -> Self {
+        let expected = next.map_or(0, |next| next.0.saturating_sub(cursor.next_lsn().0));
+        let possible = cursor.segment.segment_bytes / limits::RECORD_HEADER_BYTES;
+        let mut records = Vec::with_capacity(usize_of(expected.min(possible)));
+        let mut payloads = BTreeMap::new();
+        let (mut watched, mut fault) = (None, None);
+        while fault.is_none() && next.is_none_or(|next| cursor.next_lsn() < next) {
+            match cursor.next() {
+                Ok(Ok(scanned)) => {
+                    // An entry's payload stays on disk: copying it would cost more than reading it.
+                    if matches!(scanned.header.kind, Kind::Slot | Kind::Base) {
+                        payloads.insert(records.len(), Bytes::copy_from_slice(scanned.payload));
+                    }
+                    if scanned.end.lsn == watch {
+                        watched = Some(scanned.end);
+                    }
+                    records.push(RecordSummary::of(&scanned));
                 }
-                Err(source) => {
-                    sealed.fault = Some(Err(source));
-                    break;
-                }
-            };
-            if matches!(scanned.header.kind, Kind::Slot | Kind::Base) {
-                let payload = Bytes::copy_from_slice(scanned.payload);
-                sealed.payloads.insert(sealed.records.len(), payload);
+                Ok(Err(reason)) => fault = Some(Ok(reason)),
+                Err(source) => fault = Some(Err(source)),
             }
-            if scanned.end.lsn == watch {
-                sealed.watched = Some(scanned.end);
-            }
-            sealed.records.push(RecordSummary::of(&scanned));
         }
-        sealed
+        Self { records, payloads, watched, cursor, fault }
     }
 }
 
@@ -155,6 +149,7 @@ impl Cursor {
     }
 
     /// Returns the next record and moves behind it, or stays and says why there is none.
+    #[inline]
     pub(crate) fn next(&mut self) -> io::Result<Result<Scanned<'_>, Reason>> {
         let offset = self.offset;
         let Some(bytes) = self.pages.at(offset, limits::RECORD_HEADER_BYTES)? else {

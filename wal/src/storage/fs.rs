@@ -130,6 +130,18 @@ impl FsFile {
     fn new(file: File) -> Self {
         Self { file, position: Mutex::new(()) }
     }
+
+    /// Requests no timestamps: once they are read, Linux updates the inode at the next write.
+    fn links(&self) -> io::Result<u64> {
+        #[cfg(target_os = "linux")]
+        {
+            use rustix::fs::{AtFlags, StatxFlags, statx};
+            if let Ok(status) = statx(&self.file, c"", AtFlags::EMPTY_PATH, StatxFlags::NLINK) {
+                return Ok(status.stx_nlink.into());
+            }
+        }
+        Ok(self.file.metadata()?.nlink())
+    }
 }
 
 impl StorageFile for FsFile {
@@ -161,7 +173,7 @@ impl StorageFile for FsFile {
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()?;
         // A deleted file can still be written and synced, and is gone when the process ends.
-        match self.file.metadata()?.nlink() {
+        match self.links()? {
             0 => Err(io::Error::new(io::ErrorKind::NotFound, "the file was deleted")),
             _ => Ok(()),
         }
