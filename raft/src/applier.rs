@@ -1,18 +1,17 @@
 //! openraft's state machine over the metadata store: one store commit per batch of entries.
 //!
-//! It runs on the runtime worker that openraft calls it on. A batch is bounded in entries and
-//! bytes, takes milliseconds, and yields afterwards. `block_in_place` would need a multi-threaded
-//! runtime, which the simulator lacks. Export and import take longer and have their own threads. No
-//! entry is ever skipped, and a response is sent only after its entry's commit.
+//! It runs on the runtime worker that openraft calls it on, and yields after a full batch of work.
+//! Export and import take longer and have their own threads. No entry is ever skipped, and a
+//! response is sent only after its entry's commit.
+
+mod snapshot;
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
-use openraft::storage::{
-    ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot,
-};
+use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use tokio::sync::{mpsc, watch};
 
 use alluvium_state_machine::record::{AppliedEntry, RaftRecord};
@@ -35,10 +34,14 @@ use crate::error::Fault;
 use crate::health::{Health, chain};
 use crate::limits;
 use crate::log_store::reload;
+use crate::long_apply::{BRIEF_BYTES_MAX, BRIEF_ENTRIES_MAX, beside_the_worker, is_brief};
 use crate::quarantine::Quarantine;
-use crate::snapshots::{Current, SnapshotFile, Snapshots, SpaceLimit, open_state};
+use crate::snapshots::{SnapshotFile, Snapshots};
 use crate::thread::on_thread;
 use crate::type_config::{LogId, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig};
+
+use snapshot::{RaftSnapshot, SnapshotBuilder, to_raft};
+pub(crate) use snapshot::{adopt, import};
 
 /// The last applied index and its digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +67,10 @@ pub(crate) struct Applier {
     checkpoints: Checkpoints,
     health: Health,
     patience: DiskFullRetry,
+    /// Whether a long batch could delay heartbeats.
+    pub(crate) has_peers: bool,
+    /// The entries and bytes since the last yield.
+    unyielded: (usize, u64),
 }
 
 type Responder = Option<ApplyResponder<TypeConfig>>;
@@ -79,8 +86,19 @@ impl Applier {
         let applied = watch::Sender::new(state_of(store.as_ref()));
         let checkpoints = Checkpoints::new(quarantine);
         let (patience, end) = DiskFullRetry::new(health.clone());
-        let applier =
-            Self { store, snapshots, log, synced, effects, applied, checkpoints, health, patience };
+        let applier = Self {
+            store,
+            snapshots,
+            log,
+            synced,
+            effects,
+            applied,
+            checkpoints,
+            health,
+            patience,
+            has_peers: false,
+            unyielded: (0, 0),
+        };
         (applier, end)
     }
 
@@ -111,6 +129,11 @@ pub(crate) fn state_of(store: &dyn MetaStore) -> AppliedState {
 struct Batch {
     entries: Vec<RaftEntry>,
     responders: Vec<Responder>,
+    bytes: u64,
+}
+
+fn is_full(entries: usize, bytes: u64) -> bool {
+    limits::APPLY_ENTRIES_MAX <= entries || limits::APPLY_BYTES_MAX <= bytes
 }
 
 impl Batch {
@@ -120,12 +143,11 @@ impl Batch {
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
         let mut batch = Self::default();
-        let mut bytes = 0_u64;
-        while batch.entries.len() < limits::APPLY_ENTRIES_MAX && bytes < limits::APPLY_BYTES_MAX {
+        while !is_full(batch.entries.len(), batch.bytes) {
             let Some(item) = entries.next().await else { break };
             let (entry, responder) = item?;
             let length = entry.payload.entry().as_bytes().len();
-            bytes = bytes.saturating_add(u64::try_from(length).unwrap_or(u64::MAX));
+            batch.bytes = batch.bytes.saturating_add(u64::try_from(length).unwrap_or(u64::MAX));
             batch.entries.push(entry);
             batch.responders.push(responder);
         }
@@ -194,6 +216,13 @@ impl Decoded {
         BatchEntry { id: self.id, content }
     }
 
+    fn is_brief(&self) -> bool {
+        match &self.content {
+            Content::Command { envelope, .. } => is_brief(&envelope.command),
+            Content::Blank | Content::Membership { .. } => true,
+        }
+    }
+
     fn checkpoint(&self) -> Option<Checkpoint> {
         match &self.content {
             Content::Command { envelope, .. } => {
@@ -215,7 +244,8 @@ impl Applier {
         let mut outcome = Outcome::default();
         loop {
             let (store, checkpoints) = (self.store.as_ref(), &self.checkpoints);
-            let commit = || commit_entries(store, entries, checkpoints, &mut outcome);
+            let commit =
+                || commit_entries(store, entries, checkpoints, self.has_peers, &mut outcome);
             match unless_panicked(index, commit) {
                 Ok(()) => break,
                 Err(fault) => self.patience.after(fault).await?,
@@ -271,23 +301,31 @@ fn commit_entries(
     store: &dyn MetaStore,
     entries: &[RaftEntry],
     checkpoints: &Checkpoints,
+    has_peers: bool,
     outcome: &mut Outcome,
 ) -> Result<(), Fault> {
     let entries = &entries[outcome.responses.len()..];
     let first = LogIndex(entries.first().map_or(0, |entry| entry.log_id.index));
     let mut decoded = entries.iter().map(Decoded::new).collect::<Result<Vec<_>, _>>()?;
     keep_memberships(store, &mut decoded)?;
+    let bytes = entries.iter().map(|entry| entry.payload.entry().as_bytes().len());
+    let is_small = entries.len() <= BRIEF_ENTRIES_MAX && bytes.sum::<usize>() <= BRIEF_BYTES_MAX;
+    let is_long = has_peers && !(is_small && decoded.iter().all(Decoded::is_brief));
     let entries = commit_first_membership(store, &decoded)?;
     let skipped = decoded.len() - entries.len();
     outcome.responses.extend(std::iter::repeat_n(None, skipped));
     for entries in entries.split_inclusive(|entry| entry.checkpoint().is_some()) {
         let batch: Vec<_> = entries.iter().map(Decoded::as_batch_entry).collect();
-        let applied =
-            apply_batch(store, &batch).map_err(|source| Fault::Apply { index: first, source })?;
-        assert_eq!(applied.responses.len(), batch.len(), "every entry has one outcome");
-        store.commit(applied.commit).map_err(Fault::Store)?;
-        outcome.responses.extend(applied.responses);
-        outcome.effects.extend(applied.effects);
+        let mut commit = || {
+            let applied = apply_batch(store, &batch);
+            let applied = applied.map_err(|source| Fault::Apply { index: first, source })?;
+            assert_eq!(applied.responses.len(), batch.len(), "every entry has one outcome");
+            store.commit(applied.commit).map_err(Fault::Store)?;
+            outcome.responses.extend(applied.responses);
+            outcome.effects.extend(applied.effects);
+            Ok::<_, Fault>(())
+        };
+        if is_long { beside_the_worker(commit) } else { commit() }?;
         let Some(last) = entries.last() else { continue };
         if let Some(checkpoint) = last.checkpoint() {
             checkpoints.applied(checkpoint, last.id.index, store.digest());
@@ -341,7 +379,7 @@ pub(crate) fn apply_again(store: &dyn MetaStore, entries: &[RaftEntry]) -> Resul
     let index = LogIndex(entries.first().map_or(0, |entry| entry.log_id.index));
     let checkpoints = Checkpoints::new(Quarantine::default());
     let mut outcome = Outcome::default();
-    unless_panicked(index, || commit_entries(store, entries, &checkpoints, &mut outcome))
+    unless_panicked(index, || commit_entries(store, entries, &checkpoints, false, &mut outcome))
 }
 
 /// Yields to the other tasks of this worker.
@@ -381,8 +419,14 @@ impl RaftStateMachine<TypeConfig> for Applier {
             let synced = self.synced.holds(last.0, &self.health).await;
             synced.map_err(|fault| io::Error::other(chain(fault.as_ref())))?;
             let outcome = self.commit(&batch.entries).await?;
+            let (count, bytes) = self.unyielded;
+            self.unyielded = (count + batch.entries.len(), bytes.saturating_add(batch.bytes));
             self.tell(batch, outcome);
-            yield_now().await;
+            // Each yield wakes another worker.
+            if is_full(self.unyielded.0, self.unyielded.1) {
+                self.unyielded = (0, 0);
+                yield_now().await;
+            }
         }
     }
 
@@ -436,61 +480,6 @@ impl RaftStateMachine<TypeConfig> for Applier {
             .map(|current| to_raft(&current))
             .transpose()
             .map_err(|fault| self.health.fail(fault))
-    }
-}
-
-type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotFile>;
-
-fn to_raft(current: &Current) -> Result<RaftSnapshot, Fault> {
-    Ok(Snapshot { meta: current.raft_meta()?, snapshot: current.file.clone() })
-}
-
-/// Makes a snapshot the current one. Its state is imported afterwards.
-///
-/// After a crash in between, the snapshot is ahead of the state and is installed again. The other
-/// order would leave a state that neither a snapshot nor the log accounts for.
-pub(crate) fn adopt(
-    snapshots: &Snapshots,
-    file: &SnapshotFile,
-    expected: Option<LogId>,
-) -> Result<Current, Fault> {
-    let current = snapshots.adopt(file)?;
-    match current.last_log_id() == expected {
-        true => Ok(current),
-        false => Err(Fault::SnapshotMismatch { path: file.path.clone() }),
-    }
-}
-
-/// Replaces the state with an adopted snapshot.
-pub(crate) fn import(store: &dyn MetaStore, current: &Current) -> Result<(), Fault> {
-    let mut source = open_state(&current.file.path)?;
-    let imported = store.import(&mut source).map_err(Fault::Store)?;
-    assert_eq!(imported.applied, current.meta.applied, "the file changed since it was verified");
-    assert_eq!(store.digest(), imported.digest, "the store took another state than it read");
-    Ok(())
-}
-
-/// Provides snapshots to openraft. A running node builds them before openraft asks
-/// ([`crate::RaftNode::trigger_snapshot`]): openraft stops if a build fails, even on a full disk.
-#[derive(Debug)]
-pub(crate) enum SnapshotBuilder {
-    /// The current snapshot.
-    There(Box<Current>),
-    /// Builds one. openraft may need that only at startup, and never does: recovery has built it.
-    Make { store: Arc<dyn MetaStore>, snapshots: Snapshots, log: Reader, health: Health },
-}
-
-impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    type SnapshotData = SnapshotFile;
-
-    async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {
-        let (store, snapshots, log, health) = match self {
-            Self::There(current) => return to_raft(current).map_err(io::Error::other),
-            Self::Make { store, snapshots, log, health } => (store, snapshots, log, health),
-        };
-        let (store, snapshots, log) = (Arc::clone(store), snapshots.clone(), log.clone());
-        let build = move || to_raft(&snapshots.build(store.as_ref(), &log, SpaceLimit::Any)?);
-        on_thread("snapshot-build", build).await.map_err(|fault| health.fail(fault))
     }
 }
 

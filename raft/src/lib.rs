@@ -31,6 +31,7 @@ mod health;
 pub mod limits;
 mod log_access;
 mod log_store;
+mod long_apply;
 mod members;
 mod network;
 mod node;

@@ -127,7 +127,8 @@ impl RaftNode {
         let entries = (wal.reader().clone(), synced.clone());
         let quarantine = Quarantine::default();
         let watched = (health.clone(), quarantine.clone());
-        let (applier, end) = Applier::new(state, sent, entries, effects, watched);
+        let (mut applier, end) = Applier::new(state, sent, entries, effects, watched);
+        applier.has_peers = !config.address.is_empty();
         let (applied, checkpoints) = (applier.applied(), applier.checkpoints());
         let shortage = applier.shortage();
         let raft = Raft::new(config.node_id, openraft_config, peers, log, applier).await;

@@ -1,6 +1,6 @@
-//! Sends concurrent small appends to one node over a shared stream, instead of one RPC each.
+//! Sends frequent small appends to one node over a shared stream, instead of one RPC each.
 //!
-//! An append that is alone uses `Append`, and so does every append to a server without the stream.
+//! An occasional append uses `Append`, and so does every append to a server without the stream.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,6 +21,10 @@ use crate::limits::FOREVER;
 /// How long a stream takes new appends. An idle client then holds nothing open.
 const STREAM_LIFE: Duration = Duration::from_secs(1);
 
+/// How long after a response the next append opens a stream. There it can share its log entry with
+/// the appends of other clients.
+const BUSY_WITHIN: Duration = Duration::from_millis(100);
+
 type Reply = oneshot::Sender<Result<v1::WriteResponse, Status>>;
 
 /// The small appends in flight to one node.
@@ -39,6 +43,8 @@ struct State {
     /// By ID, with the number of the stream.
     waiting: BTreeMap<u64, (u64, Reply)>,
     last_id: u64,
+    /// When an append last succeeded.
+    written_at: Option<Instant>,
     is_unsupported: bool,
 }
 
@@ -48,7 +54,17 @@ pub(crate) async fn append(
     target: v1::AppendTarget,
     rows: Bytes,
 ) -> Result<v1::WriteResponse, AttemptError> {
-    let _in_flight = Arc::clone(&to.pipeline.in_flight);
+    let (pipeline, _in_flight) = (Arc::clone(&to.pipeline), Arc::clone(&to.pipeline.in_flight));
+    let written = send(to, target, rows).await;
+    pipeline.state().written_at = written.is_ok().then(Instant::now);
+    written
+}
+
+async fn send(
+    to: Attempt,
+    target: v1::AppendTarget,
+    rows: Bytes,
+) -> Result<v1::WriteResponse, AttemptError> {
     if let Some(replied) = enqueue(&to, &target, &rows) {
         let replied = replied.map(|reply| reply.unwrap_or_else(|_dropped| Err(ended())));
         match until(to.end, replied).await {
@@ -70,8 +86,10 @@ fn enqueue(
     rows: &Bytes,
 ) -> Option<oneshot::Receiver<Result<v1::WriteResponse, Status>>> {
     let mut state = to.pipeline.state();
-    let is_alone = state.open.is_none() && Arc::strong_count(&to.pipeline.in_flight) <= 2;
-    if is_alone || state.is_unsupported {
+    let is_busy = state.open.is_some()
+        || 2 < Arc::strong_count(&to.pipeline.in_flight)
+        || state.written_at.is_some_and(|at| at.elapsed() < BUSY_WITHIN);
+    if !is_busy || state.is_unsupported {
         return None;
     }
     state.last_id += 1;

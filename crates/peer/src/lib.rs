@@ -14,6 +14,7 @@
 
 mod addresses;
 mod certs;
+mod commit_delay;
 mod convert;
 mod error;
 mod fetch;

@@ -27,6 +27,10 @@ pub const OPENING_MAX: Duration = Duration::from_secs(5);
 pub const REPLY_MAX: Duration = Duration::from_secs(10);
 /// Appends in flight to one follower.
 pub const APPENDS_UNDER_WAY_MAX: u64 = 16;
+/// How long an append without entries waits for entries that could replace it.
+pub(crate) const COMMIT_DELAY_MAX: Duration = Duration::from_millis(2);
+/// How long after forwarding a request a follower gets each commit index without that delay.
+pub(crate) const FORWARDING_LASTS: Duration = Duration::from_millis(100);
 /// Concurrent checks of whether a member has an object.
 pub const HEADS_AT_ONCE: usize = 16;
 /// Entries from which an append is large: the next one does not wait for its response.

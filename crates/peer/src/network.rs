@@ -30,6 +30,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
 use crate::addresses::AddressBook;
+use crate::commit_delay::Forwarders;
 use crate::convert::{self, Malformed};
 use crate::identity::{Identity, Stamp};
 use crate::pipeline::Pipeline;
@@ -48,13 +49,15 @@ pub struct Peers {
     /// When a snapshot chunk was last sent to a member.
     sending: Arc<Mutex<Option<Instant>>>,
     pub(crate) addresses: AddressBook,
+    pub(crate) forwarders: Forwarders,
 }
 
 impl Peers {
     /// Creates the network of a node. `run` distinguishes its process from others.
     #[must_use]
     pub fn new(own: Identity, run: u64, security: Security) -> Self {
-        Self { own, run, security, sending: Arc::default(), addresses: AddressBook::default() }
+        let (addresses, forwarders) = Default::default();
+        Self { own, run, security, sending: Arc::default(), addresses, forwarders }
     }
 
     /// Returns whether a snapshot was being sent within `time`. A newer one would restart the
@@ -286,6 +289,8 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
             // Open the RPC only when there is a request to send.
             let Some(first) = requests.next().await else { return Ok(stream::empty().boxed()) };
             let pipeline = Arc::new(Pipeline::default());
+            let requests =
+                self.peers.forwarders.delay(self.target, requests, |it| it.entries.is_empty());
             let requests = stream::iter([first]).chain(requests);
             let requests = Arc::clone(&pipeline).limit(requests, is_small);
             #[cfg(any(feature = "planted", debug_assertions))]

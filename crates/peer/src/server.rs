@@ -158,8 +158,7 @@ impl PeerServer {
         let door = DoorServer::new(door);
         let lifeline = LeaderWatch::default();
         let (follower, others) = (node.clone(), peers);
-        let service =
-            Service::new(node, host, lifeline.clone(), others.addresses.clone(), shutdown.clone());
+        let service = Service::new(node, host, lifeline.clone(), others.clone(), shutdown.clone());
         let service = Generated::new(service)
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);

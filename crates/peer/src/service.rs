@@ -22,14 +22,13 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
-use crate::addresses::AddressBook;
 use crate::convert;
 use crate::error::with_causes;
 use crate::identity::Sender;
 use crate::leader_watch::LeaderWatch;
 use crate::member_report::checkpoint_to_wire;
 use crate::receive::Receiver;
-use crate::{Host, NotAdmitted, file_parts, limits, send};
+use crate::{Host, NotAdmitted, Peers, file_parts, limits, send};
 
 /// The peer service of a node.
 pub(crate) struct Service {
@@ -39,7 +38,7 @@ pub(crate) struct Service {
     /// Limits the bytes of forwarded commands in flight.
     room: Semaphore,
     lifeline: LeaderWatch,
-    addresses: AddressBook,
+    peers: Peers,
     shutdown: Shutdown,
 }
 
@@ -57,12 +56,12 @@ impl Service {
         node: RaftNode,
         host: Arc<dyn Host>,
         lifeline: LeaderWatch,
-        addresses: AddressBook,
+        peers: Peers,
         shutdown: Shutdown,
     ) -> Self {
         let room = Semaphore::new(limits::FORWARDED_BYTES_MAX as usize);
         let receiver = Receiver::new(node.clone());
-        Self { receiver, node, host, room, lifeline, addresses, shutdown }
+        Self { receiver, node, host, room, lifeline, peers, shutdown }
     }
 
     /// Waits for capacity for a forwarded command.
@@ -324,6 +323,7 @@ impl Peer for Service {
             let outcome = Some(Outcome::Refusal(refusal));
             return Ok(Response::new(wire::ProposeReply { outcome }));
         }
+        self.peers.forwarders.note(sender(&request));
         let span = alluvium_trace::continued("propose for a peer", request.metadata().as_ref());
         let entry = Entry::parse(request.into_inner().frame);
         let entry = entry.map_err(|error| malformed(&error))?;
@@ -347,6 +347,7 @@ impl Peer for Service {
             let outcome = Some(Outcome::Refusal(refusal));
             return Ok(Response::new(wire::ReadIndexReply { outcome }));
         }
+        self.peers.forwarders.note(sender(&request));
         let span = alluvium_trace::continued("find an index", request.metadata().as_ref());
         let outcome = match self.node.read_index().instrument(span).await {
             Ok(index) => Outcome::Index(index.0),
@@ -383,8 +384,8 @@ impl Peer for Service {
         if let Some(address) = request.into_inner().moved_to
             && self.node.membership().get_node(&from).is_some()
         {
-            self.addresses.record(from, address);
-            addresses = self.addresses.members(&self.node);
+            self.peers.addresses.record(from, address);
+            addresses = self.peers.addresses.members(&self.node);
         }
         let member = |member: alluvium_raft::Progress| wire::MemberProgress {
             node: member.node,

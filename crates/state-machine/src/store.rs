@@ -161,7 +161,14 @@ pub fn resolve(
             resolver.add(index, mutation)?;
         }
     }
-    Ok(Resolved { writes: resolver.writes, digest: resolver.digest })
+    let Resolver { writes, mut digest, .. } = resolver;
+    // Only the last value of a latest-only key is hashed: the earlier ones would cancel out.
+    for (stored, write) in writes.iter().filter(|(stored, _)| !stored.table.is_versioned()) {
+        if let VersionWrite::Store(value) = write {
+            digest.add(stored.table, &stored.key, stored.version, value.as_deref());
+        }
+    }
+    Ok(Resolved { writes, digest })
 }
 
 struct Resolver<'a> {
@@ -177,14 +184,9 @@ impl Resolver<'_> {
             (Operation::Put(value), true) => self.store(table, key, index, Some(value)),
             (Operation::Delete, true) => self.store(table, key, index, None),
             (Operation::Put(value), false) => {
-                self.forget_latest(table, &key)?;
-                self.store(table, key, LogIndex(0), Some(value));
+                self.replace_latest(table, key, VersionWrite::Store(Some(value)))?;
             }
-            (Operation::Delete, false) => {
-                self.forget_latest(table, &key)?;
-                let version = LogIndex(0);
-                self.writes.insert(VersionKey { table, key, version }, VersionWrite::Remove);
-            }
+            (Operation::Delete, false) => self.replace_latest(table, key, VersionWrite::Remove)?,
             (Operation::Prune { floor }, true) => self.prune(table, &key, floor)?,
             (Operation::Rewrite(versions), true) => {
                 self.remove(table, &key, self.versions(table, &key)?);
@@ -203,22 +205,24 @@ impl Resolver<'_> {
         self.digest.add(table, &key, version, value.as_deref());
         let stored = VersionKey { table, key, version };
         let before = self.writes.insert(stored, VersionWrite::Store(value));
-        // Latest-only values were taken out of the digest before; a versioned key is written once
-        // an entry.
-        let twice = matches!(before, Some(VersionWrite::Store(_))) && table.is_versioned();
+        let twice = matches!(before, Some(VersionWrite::Store(_)));
         assert!(!twice, "an entry writes a key of {table:?} twice");
     }
 
-    fn forget_latest(&mut self, table: Table, key: &Key) -> Result<(), ViewError> {
-        let stored = VersionKey { table, key: key.clone(), version: LogIndex(0) };
-        let old = match self.writes.get(&stored) {
-            Some(VersionWrite::Store(value)) => value.clone(),
-            Some(VersionWrite::Remove) => None,
-            None => self.base.get(table, key)?,
-        };
-        if let Some(old) = old {
-            self.digest.remove(table, key, LogIndex(0), Some(&old));
+    /// The first write of a key takes its stored value out of the digest.
+    fn replace_latest(
+        &mut self,
+        table: Table,
+        key: Key,
+        write: VersionWrite,
+    ) -> Result<(), ViewError> {
+        let stored = VersionKey { table, key, version: LogIndex(0) };
+        if !self.writes.contains_key(&stored)
+            && let Some(old) = self.base.get(table, &stored.key)?
+        {
+            self.digest.remove(table, &stored.key, stored.version, Some(&old));
         }
+        self.writes.insert(stored, write);
         Ok(())
     }
 

@@ -118,6 +118,8 @@ struct Parts {
     integrity: Arc<Integrity>,
     indexer: Arc<Indexer>,
     replica: Replica,
+    /// `None` for a single node.
+    consensus: Option<crate::runtime::tasks::ConsensusThreads>,
 }
 
 impl Node {

@@ -41,7 +41,7 @@ use crate::node::metrics::CommandMetrics;
 use crate::replica::{Dependencies, Replica, Task};
 use crate::runtime::lifecycle::Lifecycle;
 use crate::runtime::startup_progress::Opening;
-use crate::runtime::tasks::Tasks;
+use crate::runtime::tasks::{ConsensusThreads, Tasks};
 use crate::sql::cache_eviction::EvictionJob;
 use crate::sql::sources::open_query;
 use crate::sql::ttl::TtlJob;
@@ -100,11 +100,12 @@ impl Node {
         };
         config.opening.begins("replaying the log");
         let transport = port.as_ref().map(|port| port.peers(dir.identity()));
-        let (raft, peers) = match transport.clone() {
+        let consensus = port.as_ref().map(|_| ConsensusThreads::start());
+        let (raft, peers) = match transport.clone().zip(consensus.as_ref()) {
             // With an empty log it would bootstrap a cluster of its own.
             None if dir.identity().joined => return Err(Error::Member { path: config.data_dir }),
             None => (start.single_node().await?, None),
-            Some(transport) => start.member(transport, dir.wal()).await?,
+            Some((peers, threads)) => threads.run(start.member(peers, dir.wal()).boxed()).await?,
         };
         let clock = Arc::new(SteadyClock::over(config.machine.clock()));
         let (ids, wal) = (Mutex::new(config.machine.prng()), Mutex::new(Some(log.service)));
@@ -112,7 +113,7 @@ impl Node {
         let parts = Parts::new(&cx, buckets, request_log, log.handle.reader().clone(), quarantine)?;
         let node = Self {
             proposer: parts.replica.proposer.keeping_open(),
-            parts: Arc::new(parts),
+            parts: Arc::new(Parts { consensus, ..parts }),
             session: None,
         };
         match port.zip(transport) {
@@ -138,12 +139,13 @@ impl Node {
         );
         let server = port.server.with_queries(self.distribute_queries(transport.clone()));
         let serving = server.run(peer_identity(own), cx.raft.clone(), host, transport, stopped);
+        let serving = self.parts.consensus.as_ref().expect("it is a member").run(serving.boxed());
         let served = async move {
             if let Err(error) = serving.await {
                 tracing::error!(error = error_chain(&error), "the peer listener stopped");
             }
         };
-        self.parts.tasks.task("peer-port", served.boxed());
+        self.spawn(Task::new("peer-port", served));
         if !own.joined {
             cx.raft.initialize_if_new().await?;
         }
@@ -277,6 +279,7 @@ impl Parts {
             integrity,
             indexer,
             replica,
+            consensus: None,
         })
     }
 }

@@ -10,7 +10,7 @@ use alluvium_stdx::spawn::StandBack;
 use alluvium_stdx::{Clock, Spawner, spawn};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use tokio::runtime::{Builder, Runtime, RuntimeFlavor};
+use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::task::JoinSet;
 
 use crate::runtime::lifecycle::Lifecycle;
@@ -171,11 +171,19 @@ impl Tasks {
 pub(crate) async fn detachable<T: Send + 'static>(
     future: impl Future<Output = T> + Send + 'static,
 ) -> T {
+    spawned_on(&Handle::current(), future).await
+}
+
+fn spawned_on<F>(runtime: &Handle, future: F) -> impl Future<Output = F::Output> + use<F>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
     let mut task = JoinSet::new();
-    #[expect(clippy::disallowed_methods, reason = "this module is the seam")]
-    task.spawn(future);
-    let joined = task.join_next().await.expect("it has one task");
-    joined.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    task.spawn_on(future, runtime);
+    async move {
+        let joined = task.join_next().await.expect("it has one task");
+        joined.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    }
 }
 
 /// The threads of queries: others than those of consensus and of callers, and behind them, so that no statement,
@@ -224,6 +232,47 @@ impl Spawner for QueryThreads {
         #[expect(clippy::disallowed_methods, reason = "this module is the seam")]
         // Its reader hears of a panic: the channel between them closes without an end.
         drop(runtime.spawn(watched));
+    }
+}
+
+/// The threads of a member's Raft tasks and its peer port (ADR 0103). They are few, because tasks
+/// that wake each other on one thread need no context switch.
+#[derive(Debug)]
+pub(crate) struct ConsensusThreads {
+    /// There until it is dropped.
+    runtime: Option<Runtime>,
+}
+
+impl ConsensusThreads {
+    const CORES_PER_THREAD: usize = 4;
+    /// As on the threads of the binary: apply is not limited by a smaller stack here.
+    const STACK_BYTES: usize = 16 * 1024 * 1024;
+
+    pub(crate) fn start() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let runtime = Builder::new_multi_thread()
+            .thread_name("consensus")
+            .worker_threads(cores.div_ceil(Self::CORES_PER_THREAD))
+            .thread_stack_size(Self::STACK_BYTES)
+            .enable_all()
+            .build();
+        Self { runtime: Some(runtime.expect("a node that cannot start a thread cannot serve")) }
+    }
+
+    /// Runs a future there, and so all tasks that it spawns. Dropping the result cancels it.
+    pub(crate) fn run<T: Send + 'static>(
+        &self,
+        future: BoxFuture<'static, T>,
+    ) -> BoxFuture<'static, T> {
+        let runtime = self.runtime.as_ref().expect("it is there until it is dropped");
+        spawned_on(runtime.handle(), future).boxed()
+    }
+}
+
+impl Drop for ConsensusThreads {
+    fn drop(&mut self) {
+        // The caller may be one of its tasks.
+        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
 
