@@ -35,6 +35,7 @@ mod tokens;
 mod unsupported;
 mod writes;
 
+pub use as_of::PointKind;
 pub use compose::{Fragment, compose};
 pub use error::Error;
 pub use parameters::{Literal, PARAMETERS_MAX};

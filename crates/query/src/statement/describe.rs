@@ -4,14 +4,14 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use datafusion::logical_expr::LogicalPlan;
 
 use alluvium_relations::lower;
 use alluvium_scan::scope::QueryScope;
 use alluvium_scan::sql::Statement;
 use alluvium_semantics::error::Error;
-use alluvium_sql::parser::Literal;
+use alluvium_sql::parser::{Literal, PointKind};
 use alluvium_sql::{Columns, SqlType};
 use alluvium_types::TextFormat;
 
@@ -84,6 +84,14 @@ fn parameter_type(sql_type: &SqlType) -> DataType {
     }
 }
 
+fn point_type(kind: PointKind) -> DataType {
+    match kind {
+        PointKind::Index => DataType::Int64,
+        PointKind::Time => DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into())),
+        PointKind::Tag => DataType::Utf8,
+    }
+}
+
 /// Returns any query of a change. Those of one write have the same parameters.
 fn query_of(change: &Change) -> Option<&Statement> {
     match change {
@@ -143,6 +151,15 @@ impl Planner {
         memory_bytes: usize,
     ) -> Result<Described, Error> {
         let count = sql.open_parameters()?;
+        if let Some((sql, points)) = sql.sql().with_open_points(scope.at.0) {
+            let mut described = Box::pin(self.described(&sql.into(), scope, memory_bytes)).await?;
+            described.parameters.resize(count, None);
+            for (number, kind) in points {
+                let own = number.checked_sub(1).and_then(|it| described.parameters.get_mut(it));
+                own.into_iter().for_each(|it| *it = it.take().or_else(|| Some(point_type(kind))));
+            }
+            return Ok(described);
+        }
         let change = sql.is_change().then(|| sql.sql().parse()).transpose()?;
         if change.as_ref().is_some_and(|it| !it.has_typed_parameters()) {
             return Ok(Described { parameters: vec![None; count], columns: None });

@@ -1,5 +1,7 @@
 //! `name AS OF version`. sqlparser has no such clause, but passes a [`VersionedName`] through.
 
+use std::ops::RangeInclusive;
+
 use arrow::compute::kernels::cast_utils::string_to_datetime;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
@@ -8,6 +10,7 @@ use alluvium_types::{LogIndex, is_tag_name};
 
 use super::cursor::Cursor;
 use super::error::Error;
+use super::parameters::{Literal, number_at};
 use super::tokens::keyword;
 use crate::syntax::version::MARKER;
 use crate::syntax::{Version, VersionedName, normalized};
@@ -39,6 +42,63 @@ impl Version {
         let parse = |text: &str| string_to_datetime(&zone, text).ok();
         let time = parse(text).or_else(|| parse(&format!("{text}:00")))?;
         Some(Self::Time(time.timestamp_millis()))
+    }
+}
+
+/// What a parameter after `AS OF` stands for, unless its value has another type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PointKind {
+    /// `AS OF $1`.
+    Index,
+    /// `AS OF TIMESTAMP $1`, or `FOR SYSTEM_TIME AS OF $1`.
+    Time,
+    /// `AS OF TAG $1`.
+    Tag,
+}
+
+/// A parameter after `AS OF`.
+pub(super) struct Point {
+    pub(super) number: usize,
+    pub(super) kind: PointKind,
+    /// Its tokens, with the keyword before it.
+    pub(super) tokens: RangeInclusive<usize>,
+}
+
+/// Returns the parameters after `AS OF`, from the last to the first.
+pub(super) fn points(tokens: &[TokenWithSpan]) -> impl Iterator<Item = Point> {
+    let words = Cursor::new(tokens);
+    (3..tokens.len()).rev().filter_map(move |at| {
+        let number = number_at(&tokens[at])?;
+        let (first, kind) = match words.which(at - 1, &["TAG", "TIMESTAMP", "TIMESTAMPTZ"]) {
+            Some(_) if words.is(at - 1, "TAG") => (at - 1, PointKind::Tag),
+            Some(_) => (at - 1, PointKind::Time),
+            None if words.is(at - 3, "SYSTEM_TIME") || words.is(at - 3, "TIMESTAMP") => {
+                (at, PointKind::Time)
+            }
+            None => (at, PointKind::Index),
+        };
+        let is_clause = words.is(first - 2, "AS") && words.is(first - 1, "OF");
+        is_clause.then_some(Point { number, kind, tokens: first..=at })
+    })
+}
+
+impl Point {
+    /// Returns the literal for a value, if one can stand here.
+    pub(super) fn token(&self, value: &Literal) -> Option<Token> {
+        let text = match value {
+            Literal::Integer(number) => number.to_string(),
+            Literal::Text(text) | Literal::Of { text, .. } => text.clone(),
+            Literal::Null
+            | Literal::NullOf { .. }
+            | Literal::Boolean(_)
+            | Literal::Bytes(_)
+            | Literal::List(_)
+            | Literal::Parameter { .. } => return None,
+        };
+        Some(match self.kind != PointKind::Tag && text.parse::<u64>().is_ok() {
+            true => Token::Number(text, false),
+            false => Token::SingleQuotedString(text),
+        })
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::as_of::PointKind;
 use super::cursor::Cursor;
 use super::dispatch::{self, Grammar};
 use super::error::Error;
@@ -75,7 +76,33 @@ impl Sql {
     /// Returns the statement with these values for `$1`, `$2` and so on. `None` leaves one open.
     #[must_use]
     pub fn with_values(&self, values: impl Into<Arc<[Option<Literal>]>>) -> Self {
-        Self { source: Arc::clone(&self.source), values: values.into() }
+        let bound = Self { source: Arc::clone(&self.source), values: values.into() };
+        // A version is part of a table's name in the tree, so it must be known before the parse.
+        let mut words = None;
+        for point in as_of::points(self.words()) {
+            if let Some(token) = bound.value(point.number).and_then(|it| point.token(it)) {
+                words.get_or_insert_with(|| self.words().to_vec())[*point.tokens.end()].token =
+                    token;
+            }
+        }
+        let Some(words) = words else { return bound };
+        Self { values: bound.values, ..Self::of_tokens(Arc::clone(self.text()), words) }
+    }
+
+    /// Returns the statement with `index` for each open parameter after `AS OF`, and those
+    /// parameters, if it has any. It can then be described.
+    #[must_use]
+    pub fn with_open_points(&self, index: u64) -> Option<(Self, Vec<(usize, PointKind)>)> {
+        let points = Vec::from_iter(as_of::points(self.words()));
+        let mut words = (!points.is_empty()).then(|| self.words().to_vec())?;
+        for point in &points {
+            let span = words[*point.tokens.start()].span;
+            let token = TokenWithSpan::new(Token::Number(index.to_string(), false), span);
+            words.splice(point.tokens.clone(), [token]);
+        }
+        let sql = Self::of_tokens(Arc::clone(self.text()), words);
+        let points = points.iter().map(|it| (it.number, it.kind)).collect();
+        Some((Self { values: Arc::clone(&self.values), ..sql }, points))
     }
 
     /// Returns its text, without parameter values.

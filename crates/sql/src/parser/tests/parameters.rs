@@ -91,3 +91,25 @@ fn a_value_cannot_end_its_quotes() {
     let text = Literal::Text("x'; DROP TABLE t; --".to_owned());
     check("SELECT $1", &[text], "SELECT 'x''; DROP TABLE t; --'");
 }
+
+#[test]
+fn a_parameter_after_as_of_is_the_version() {
+    let text = |it: &str| Literal::Text(it.to_owned());
+    for (clause, value, literal) in [
+        ("$1", Literal::Integer(7), "7"),
+        ("$1", text("7"), "7"),
+        ("TIMESTAMP $1", text("2026-01-02 03:04:05Z"), "'2026-01-02 03:04:05Z'"),
+        ("TAG $1", text("monday"), "TAG monday"),
+    ] {
+        let [open, expected] =
+            [clause, literal].map(|it| format!("SELECT a FROM t AS OF {it} AS x"));
+        let (open, expected) = (Sql::from(open.as_str()), Sql::from(expected.as_str()));
+        assert_eq!(open.with_values(vec![Some(value)]).parse(), expected.parse(), "{clause}");
+        for wrong in [None, Some(Literal::Null), Some(Literal::Boolean(true)), Some(text("1; --"))]
+        {
+            open.with_values(vec![wrong]).parse().expect_err("it names no version");
+        }
+        let (described, _) = open.with_open_points(9).expect("it has one");
+        assert_eq!(described.parse(), Sql::from("SELECT a FROM t AS OF 9 AS x").parse());
+    }
+}
