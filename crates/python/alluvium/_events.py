@@ -41,7 +41,6 @@ Expected = int | Literal["any"]
 # The limit of `AppendPipelined`.
 SMALL_BYTES_MAX = 256 << 10
 LAYOUT_SECONDS = 1.0
-FORMAT_TOO_OLD = "55000"
 
 
 def append_small(client: Client, branch: str | None, name: str, rows: Any) -> bool:
@@ -152,7 +151,9 @@ class Events:
             error.actual_version = actual
             raise error from None
 
-    def append(self, events: Frame, stream: Stream, expected_version: Expected) -> int | None:
+    def append(
+        self, events: Frame, stream: Stream, expected_version: Expected, creates_stream_table: bool
+    ) -> int | None:
         rows, expected = pa.table(to_arrow(events)), checked(expected_version)
 
         def append(layout: Layout) -> None:
@@ -169,28 +170,21 @@ class Events:
             if expected:
                 raise
             if len(rows):
-                append(self._create(first))
+                # The load of a first event creates an ordinary table.
+                append(self._create(first) if creates_stream_table else Layout())
         return None if expected is None else expected + len(rows)
 
     def _create(self, rows: Any) -> Layout:
-        """Creates a stream table if it can. Otherwise the load creates an ordinary table.
-
-        That is not converted, because its subscribers would see a `truncate`.
-        """
-        if self._branch not in (None, "main") or not (sql := declaration(self._name, rows)):
-            return Layout()
+        """Creates a stream table, unless another client comes first."""
+        if not (sql := declaration(self._name, rows)):
+            raise TypeError("CREATE TABLE cannot declare a type of the events, such as a struct")
         try:
             self._lake.sql(sql)
         except (DataError, ProgrammingError, ConflictError):
-            # The server is older, or another client came first. The load reports any other cause.
-            pass
-        except Error as error:
-            if error.sqlstate != FORMAT_TOO_OLD:
-                raise
-        try:
-            return self.describe()
-        except NotFoundError:
-            return Layout()
+            with suppress(NotFoundError):
+                return self.describe()
+            raise
+        return self.describe()
 
     def _append_to_stream_table(
         self, layout: Layout, rows: Any, stream: Stream, expected: int | None

@@ -33,6 +33,8 @@ def to_arrow(frame: Any) -> Any:
         return pa.table({name: widened(column_of(name, it)) for name, it in frame.items()})
     if isinstance(frame, list | tuple) and all(isinstance(row, Mapping) for row in frame):
         names = dict.fromkeys(name for row in frame for name in row)
+        if frame and not names:
+            raise ValueError("the rows have no columns")
         return to_arrow({name: [row.get(name) for row in frame] for name in names})
     if not hasattr(frame, "__arrow_c_stream__"):
         expected = "an object with __arrow_c_stream__, a dict of columns or a list of dicts"

@@ -101,9 +101,13 @@ class Lake:
         events = partial(Events, self, self._client, self._branch)
         return self._client.retry(lambda it: Transaction(it, self._branch, serializable, events))
 
-    def table(self, name: str) -> Table:
-        """Returns a handle to a table, by its exact name. The table need not exist yet."""
-        return Table(self, self._client, self._branch, exact(name))
+    def table(self, name: str, *, stream: bool = False) -> Table:
+        """Returns a handle to a table, by its exact name. The table need not exist yet.
+
+        Args:
+            stream: Whether `Table.append` creates a missing table as a stream table.
+        """
+        return Table(self, self._client, self._branch, exact(name), stream)
 
     def tables(self) -> list[str]:
         listed = self._client.retry(lambda it: it.call("Lake/ListDatasets", {}, self._branch))

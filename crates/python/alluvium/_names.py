@@ -13,6 +13,8 @@ def quoted(name: str) -> str:
 
 def literal(text: str) -> str:
     """For the places that take no parameter."""
+    if not isinstance(text, str):
+        raise TypeError(f"expected a str, not {type(text).__name__}")
     return "'" + text.replace("'", "''") + "'"
 
 

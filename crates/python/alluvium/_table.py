@@ -20,8 +20,11 @@ if TYPE_CHECKING:
 class Table:
     """The table that has a name when a method is called."""
 
-    def __init__(self, lake: "Lake", client: Client, branch: str | None, name: str) -> None:
+    def __init__(
+        self, lake: "Lake", client: Client, branch: str | None, name: str, stream: bool = False
+    ) -> None:
         self._lake, self._client, self._branch, self.name = lake, client, branch, name
+        self._creates_stream_table = stream
 
     def __repr__(self) -> str:
         return f"Table({self.name!r})"
@@ -94,8 +97,8 @@ class Table:
     def append(self, events: Frame, *, stream: Stream, expected_version: Expected) -> int | None:
         """Appends events to a stream atomically, and returns its new version.
 
-        The rows get the table's key columns. A missing table is created as a stream table with the
-        key `(stream, version)`.
+        The rows get the table's key columns. A missing table is created with the key
+        `(stream, version)`; see `Lake.table`.
 
         Args:
             stream: The value of the key column before the version, or a tuple for several.
@@ -105,7 +108,7 @@ class Table:
         Raises:
             StaleVersionError: The stream is at another version, and nothing was written.
         """
-        return self._events.append(events, stream, expected_version)
+        return self._events.append(events, stream, expected_version, self._creates_stream_table)
 
     def read(
         self,

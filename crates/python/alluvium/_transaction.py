@@ -90,6 +90,8 @@ class Transaction:
             if not (layout := target.layout()).is_stream_table:
                 (layout := target.describe()).require_stream_table(name, "append_events()")
             rows = keyed(layout, pa.table(to_arrow(events)), stream, expected)
+            if not len(rows) and expected is not None:
+                raise ValueError("a transaction cannot expect a version without appending events")
         except BaseException:
             self._end()
             raise

@@ -92,7 +92,7 @@ def test_writes_and_the_feed_survive_a_leader_change(nodes, monkeypatch):
 
 def test_events_and_a_subscription_survive_a_leader_change(nodes, monkeypatch):
     with alluvium.connect([node["listening"] for node in nodes]) as lake:
-        events = lake.table("e")
+        events = lake.table("e", stream=True)
         events.append({"n": [1]}, stream="a", expected_version=0)
         batches, seen = lake.create_consumer("c", "e", snapshot=True).subscribe(follow=True), []
         for n, then in [(2, lambda: None), (3, nodes[0]["process"].kill)]:

@@ -29,7 +29,6 @@ def stale(table, stream, expected):
 
 
 def ordinary_event_table(lake, name, rows):
-    """Creates a table as the package did before there were stream tables."""
     key = ["stream", "version"]
     upload(lake._client, None, name, rows, mode="append", key=key, enforce_key=True)
     return lake.table(name)
@@ -37,7 +36,7 @@ def ordinary_event_table(lake, name, rows):
 
 def test_append_and_read(lake):
     lake.sql("CREATE SCHEMA shop")
-    carts = lake.table("shop.Carts")
+    carts = lake.table("shop.Carts", stream=True)
     assert carts.version("a") == carts.append([], stream="a", expected_version=0) == 0
     assert carts.append({"n": [1, 2]}, stream="a", expected_version=0) == 2
     assert carts.append({"n": [3]}, stream="b", expected_version="any") is None
@@ -79,7 +78,7 @@ def test_a_new_table_has_the_columns_that_a_write_would_infer(lake):
     frame = {f'Column "{n}"': [it] for n, it in enumerate(values)}
     frame |= {"small": np.array([1], "uint8"), "vector": np.eye(1, 3, dtype="float32")}
     lake.write("inferred", frame)
-    lake.table("declared").append(frame, stream="a", expected_version=0)
+    lake.table("declared", stream=True).append(frame, stream="a", expected_version=0)
     found = lake.sql("SELECT * FROM declared").to_arrow().drop_columns(["stream", "version"])
     assert found == lake.sql("SELECT * FROM inferred").to_arrow()
     assert "declared" in stream_tables(lake)
@@ -122,7 +121,7 @@ def test_appends_at_any_version_all_succeed(lake, is_ordinary):
         ordinary_event_table(lake, name, {"stream": ["b"], "version": [1], "n": [0]})
 
     def append(n):
-        lake.table(name).append({"n": [n, n]}, stream="a", expected_version="any")
+        lake.table(name, stream=True).append({"n": [n, n]}, stream="a", expected_version="any")
 
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(append, range(12)))
@@ -145,16 +144,31 @@ def test_an_ordinary_table_works_before_and_after_its_conversion(lake):
     assert [stale(table, "a", 3), stale(table, "a", 5), table.version("a")] == [4, 4, 4]
 
 
-def test_an_ordinary_table_is_created_where_a_stream_table_cannot_be(lake):
-    nested = pa.table({"n": [1], "point": [{"x": 1}]})
-    for table in (lake.table("nested"), lake.create_branch("draft").table("drafted")):
+def test_a_stream_table_is_created_only_on_request(lake):
+    assert lake.table("mutable").append({"n": [1]}, stream="a", expected_version=0) == 1
+    lake.sql("DELETE FROM mutable")
+    nested, draft = pa.table({"n": [1], "point": [{"x": 1}]}), lake.create_branch("draft")
+    with pytest.raises(TypeError, match="struct"):
+        lake.table("nested", stream=True).append(nested, stream="a", expected_version=0)
+    with pytest.raises(alluvium.Error, match="on a branch"):
+        draft.table("drafted", stream=True).append({"n": [1]}, stream="a", expected_version=0)
+    for table in (lake.table("nested"), draft.table("drafted")):
         assert table.append(nested, stream="a", expected_version=0) == 1
         assert [stale(table, "a", 0), stale(table, "a", 2)] == [1, 1]
     assert "nested" not in stream_tables(lake)
 
 
+def test_no_event_and_no_expected_version_is_ignored(lake):
+    table = lake.table("empty", stream=True)
+    table.append({"n": [1]}, stream="a", expected_version=0)
+    with pytest.raises(ValueError, match="no columns"):
+        table.append([{}], stream="a", expected_version=1)
+    with pytest.raises(ValueError, match="without appending"), lake.transaction() as tx:
+        tx.append_events("empty", [], stream="a", expected_version=7)
+
+
 def test_a_head_outlives_the_erasure_of_its_stream(lake, monkeypatch):
-    table = lake.table("erased")
+    table = lake.table("erased", stream=True)
     table.append({"n": [1, 2]}, stream="a", expected_version=0)
     monkeypatch.setenv("ALLUVIUM_TOKEN", lake.token)
     erased = command("erase", "erased", "--connect", lake.url, "--key", "a", "--no-wait")
@@ -164,7 +178,7 @@ def test_a_head_outlives_the_erasure_of_its_stream(lake, monkeypatch):
 
 
 def test_events_commit_with_their_transaction(lake):
-    table = lake.table("moves")
+    table = lake.table("moves", stream=True)
     table.append({"n": [1]}, stream="a", expected_version=0)
     with lake.transaction() as tx:
         tx.append_events("moves", {"n": [2]}, stream="a", expected_version=1)
@@ -188,7 +202,7 @@ def process(lake, batch):
 
 
 def test_a_consumer_gets_its_snapshot_and_then_whole_writes(lake):
-    lake.table("orders").append({"n": [1]}, stream="a", expected_version=0)
+    lake.table("orders", stream=True).append({"n": [1]}, stream="a", expected_version=0)
     lake.write("items", {"n": [2]}, key="n")
     consumer = lake.create_consumer("Order-Mail", ["orders", "items"], snapshot=True, hold="1 day")
     with lake.transaction() as tx:

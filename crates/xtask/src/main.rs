@@ -19,6 +19,7 @@ mod lexer;
 mod lints;
 mod manifest;
 mod ollama;
+mod pins;
 mod plants;
 mod previous;
 mod python;

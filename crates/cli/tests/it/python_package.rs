@@ -9,12 +9,23 @@ fn the_api_works_on_an_embedded_node() {
     pytest_in(PACKAGE, &["tests/test_lake.py"]);
 }
 
+#[test]
+fn streams_and_consumers() {
+    pytest_in(PACKAGE, &["tests/test_eventsourcing.py", "-k", "quick"]);
+}
+
 mod slow {
     use super::{PACKAGE, pytest_in};
 
     #[test]
     fn the_examples_and_the_command_line() {
         pytest_in(PACKAGE, &["tests/test_manual.py", "tests/test_command_line.py"]);
+    }
+
+    #[test]
+    fn streams_and_the_tests_of_eventsourcing() {
+        let tests = ["tests/test_streams.py", "tests/test_eventsourcing.py", "-k", "not quick"];
+        pytest_in(PACKAGE, &tests);
     }
 
     #[test]
