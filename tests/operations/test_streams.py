@@ -225,6 +225,47 @@ def test_a_wrong_version_beside_an_omitted_one_is_no_conflict(serve, other):
     assert checked_events(db) == []
 
 
+def test_on_conflict_loses_no_event_whose_version_is_omitted(serve):
+    db = start(serve())
+    db.execute("ALTER TABLE events ADD UNIQUE (body)")
+    insert = "INSERT INTO events VALUES {} ON CONFLICT DO NOTHING".format
+    for count in (2, 0):
+        assert db.execute(insert("('a', NULL, 'x'), ('a', NULL, 'y')")).rowcount == count
+    for rows in ("('a', 1, 'x'), ('a', NULL, 'z')", "('a', NULL, 'x'), ('a', NULL, 'z')"):
+        with refused("0A000", "omits versions"):
+            db.execute(insert(rows))
+    assert checked_events(db) == [("a", 1, "x"), ("a", 2, "y")]
+
+
+def test_the_definition_of_a_stream_table_is_not_misreported(serve):
+    db, notices = serve().connect(), []
+    db.add_notice_handler(notices.append)
+    create = "CREATE TABLE t (t TIMESTAMPTZ, v INT, PRIMARY KEY (t, v) {}) WITH (stream = 'on')"
+    with refused("0A000"):
+        db.execute(create.format("NOT ENFORCED"))
+    db.execute(create.format(""))
+    assert notices == []
+    db.execute("INSERT INTO t VALUES ('2020-01-01 00:00Z', 1); SET timezone = 'Asia/Tokyo'")
+    assert select(db, "SELECT stream_head('t', '2020-01-01 09:00:00+09:00')") == [(1,)]
+    assert select(db, "SELECT stream_head('t', t) FROM t") == [(1,)]
+    with refused("0A000"):
+        db.execute("SELECT stream_head('t', '2020-01-01 09:00:00')")
+
+
+def test_as_of_takes_a_parameter(serve):
+    db, points = start(serve()), []
+    for _ in range(3):
+        append(db, "a")
+        points.extend(select(db, "SELECT log_index()::bigint"))
+    query = "SELECT count(*) FROM events AS OF %s WHERE cart = %s"
+    for count, (index,) in 2 * list(enumerate(points, 1)):
+        assert db.execute(query, (index, "a"), prepare=True).fetchall() == [(count,)]
+    db.execute("PREPARE past AS SELECT count(*) FROM events AS OF $1")
+    assert select(db, f"EXECUTE past({points[0][0]})") == [(1,)]
+    with refused("42601"):
+        db.execute("EXECUTE past(NULL)")
+
+
 def test_heads_and_consumers_survive_a_snapshot_and_a_restart(cluster):
     nodes = cluster("--log-bytes", "512KiB")
     db, late = start(nodes[0]), nodes[2]
@@ -668,8 +709,7 @@ def test_privileges(serve):
                 db.execute(text)
 
     # The clerk cannot read one of its tables.
-    with refused("42501"):
-        clerk.execute("SELECT * FROM system.consumers")
+    assert select(clerk, "SELECT * FROM system.consumers") == []
     assert node.http("/consumers/mailer/changes", clerk_token)[0] == 404
     assert "mailer" not in node.http("/metrics", clerk_token)[1]
     node.sql("GRANT SELECT ON notes TO the_clerk", "REVOKE ALL ON events FROM the_clerk")
@@ -677,6 +717,7 @@ def test_privileges(serve):
         head(clerk, "a")
     node.sql("GRANT SELECT ON events TO the_clerk")
     assert next(messages(node, "mailer", token=clerk_token))[1] is None
+    assert position(clerk, "mailer") == at
 
     owner.execute(hold)
     node.sql("REVOKE writer FROM the_owner", "GRANT reader TO the_owner")

@@ -65,9 +65,7 @@ impl Identity {
             Maintenance::PlanFile(plan) => self.check_writer(plan.dataset),
             Maintenance::StageFile { written, .. } => self.check_writer(written.attest.dataset),
             // The query has checked the role on the sequence.
-            Maintenance::Allocate(_) | Maintenance::Lock(_) => {
-                needs(self.rights.somewhere(Role::Writer), Role::Writer, "something")
-            }
+            Maintenance::Allocate(_) | Maintenance::Lock(_) => self.check_any_writer(),
             // A retention gives up history, as an expire does.
             Maintenance::SetPolicy { .. } => self.check_role(Role::Writer),
             Maintenance::AlterIndex {
@@ -92,7 +90,7 @@ impl Identity {
         match command {
             // Nobody else has a use for one, and there is room for so many.
             Command::OpenSession(_) | Command::OpenSessionOf(_) => {
-                needs(self.rights.somewhere(Role::Writer), Role::Writer, "something")
+                self.check_any_writer()
             }
             Command::Register(_)
             | Command::RegisterWith(_)
@@ -126,44 +124,55 @@ impl Identity {
                 KeepChange::Pin { .. } => self.check_writer(keep.dataset),
                 KeepChange::Move { .. } | KeepChange::Left | KeepChange::Detach => self.check_role(Role::Admin),
             },
-            Command::Transaction(transaction) => {
-                transaction.steps.iter().try_for_each(|step| match step {
-                    Step::Unchanged { .. } | Step::AllUnchanged(_) | Step::NotErased { .. } | Step::Report(_) => Ok(()),
-                    Step::Define(Definition::EnforceKeysByDefault(_) | Definition::SetDialect(_)) => self.check_role(Role::Admin),
-                    // During an upgrade, a delete by key has this condition.
-                    Step::Define(Definition::ExpectTable { dataset, .. }) => self.check_writer(*dataset),
-                    Step::Stream(dataset, StreamChange::Append(_)) => self.check_writer(*dataset),
-                    Step::Stream(_, StreamChange::Disable | StreamChange::Expire) => self.check_role(Role::Admin),
-                    // The transaction has checked whose consumer it is.
-                    Step::Consumer(_, ConsumerChange::Alter(_, ConsumerAction::Advance { .. })) => {
-                        needs(self.rights.somewhere(Role::Writer), Role::Writer, "something")
-                    }
-                    Step::Create(_)
-                    | Step::Stream(..)
-                    | Step::Consumer(..)
-                    | Step::CreateWith(_)
-                    | Step::CreateIndex(..)
-                    | Step::Catalog(_)
-                    | Step::Evolve(_)
-                    | Step::Reshape(_)
-                    | Step::Fill(_)
-                    | Step::Adopt(_)
-                    | Step::Define(_)
-                    | Step::Drop(_) => self.check_role(Role::Writer),
-                    Step::Tombstone(tombstone) => self.check_writer(tombstone.dataset),
-                    Step::LockRows(locks) => self.check_writer(locks.keys.dataset),
-                    Step::Append(append) => self.check_writer(append.dataset),
-                    Step::Upsert(upsert) => self.check_writer(upsert.dataset),
-                    Step::Truncate(dataset)
-                    | Step::CopyOnWrite(dataset)
-                    | Step::RemoveFiles(dataset, _)
-                    | Step::Lineage(dataset, _) => {
-                        self.check_writer(*dataset)
-                    }
-                    Step::Connector(..) | Step::Follow(_) => self.check_role(Role::Admin),
-                })
-            }
+            Command::Transaction(it) => it.steps.iter().try_for_each(|it| self.check_step(it)),
         }
+    }
+
+    fn check_step(&self, step: &Step) -> Result<(), Error> {
+        match step {
+            Step::Unchanged { .. }
+            | Step::AllUnchanged(_)
+            | Step::NotErased { .. }
+            | Step::Report(_) => Ok(()),
+            Step::Define(Definition::EnforceKeysByDefault(_) | Definition::SetDialect(_)) => {
+                self.check_role(Role::Admin)
+            }
+            // During an upgrade, a delete by key has this condition.
+            Step::Define(Definition::ExpectTable { dataset, .. }) => self.check_writer(*dataset),
+            Step::Stream(dataset, StreamChange::Append(_)) => self.check_writer(*dataset),
+            Step::Stream(_, StreamChange::Disable | StreamChange::Expire) => {
+                self.check_role(Role::Admin)
+            }
+            // The transaction has checked whose consumer it is.
+            Step::Consumer(_, ConsumerChange::Alter(_, ConsumerAction::Advance { .. })) => {
+                self.check_any_writer()
+            }
+            Step::Create(_)
+            | Step::Stream(..)
+            | Step::Consumer(..)
+            | Step::CreateWith(_)
+            | Step::CreateIndex(..)
+            | Step::Catalog(_)
+            | Step::Evolve(_)
+            | Step::Reshape(_)
+            | Step::Fill(_)
+            | Step::Adopt(_)
+            | Step::Define(_)
+            | Step::Drop(_) => self.check_role(Role::Writer),
+            Step::Tombstone(tombstone) => self.check_writer(tombstone.dataset),
+            Step::LockRows(locks) => self.check_writer(locks.keys.dataset),
+            Step::Append(append) => self.check_writer(append.dataset),
+            Step::Upsert(upsert) => self.check_writer(upsert.dataset),
+            Step::Truncate(dataset)
+            | Step::CopyOnWrite(dataset)
+            | Step::RemoveFiles(dataset, _)
+            | Step::Lineage(dataset, _) => self.check_writer(*dataset),
+            Step::Connector(..) | Step::Follow(_) => self.check_role(Role::Admin),
+        }
+    }
+
+    fn check_any_writer(&self) -> Result<(), Error> {
+        needs(self.rights.somewhere(Role::Writer), Role::Writer, "something")
     }
 
     pub(crate) fn audit_names(&self, index: LogIndex, names: &str) {

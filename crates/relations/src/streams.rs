@@ -8,7 +8,7 @@ use arrow::error::ArrowError;
 use datafusion::logical_expr::ScalarUDF;
 
 use alluvium_rows::KeyEncoder;
-use alluvium_rows::cast::cast;
+use alluvium_rows::cast::{cast, without_offset};
 use alluvium_scan::scope::QueryScope;
 use alluvium_semantics::error::{Error, invalid, unsupported};
 use alluvium_semantics::functions::Plain;
@@ -22,15 +22,16 @@ use crate::view_sources::{argument, of_argument};
 /// Returns the function.
 pub fn stream_head(scope: &Arc<QueryScope>) -> ScalarUDF {
     let scope = Arc::clone(scope);
-    let call = Plain::new(("stream_head", 1..=KEY_COLUMNS_MAX), DataType::Int64, move |of, rows| {
-        let columns = of.iter().map(key_texts).collect::<Result<Vec<_>, _>>()?;
-        let one = |row: usize| {
-            let texts = columns.iter().map(|it| it.is_valid(row).then(|| it.value(row)));
-            let Some(texts) = texts.collect::<Option<Vec<&str>>>() else { return Ok(None) };
-            head(texts[0], &texts[1..], &scope)
-        };
-        Ok(Arc::new((0..rows).map(one).collect::<Result<Int64Array, Error>>()?))
-    });
+    let call =
+        Plain::new(("stream_head", 1..=KEY_COLUMNS_MAX), DataType::Int64, move |of, rows| {
+            let columns = of.iter().map(key_texts).collect::<Result<Vec<_>, _>>()?;
+            let one = |row: usize| {
+                let texts = columns.iter().map(|it| it.is_valid(row).then(|| it.value(row)));
+                let Some(texts) = texts.collect::<Option<Vec<&str>>>() else { return Ok(None) };
+                head(texts[0], &texts[1..], &scope)
+            };
+            Ok(Arc::new((0..rows).map(one).collect::<Result<Int64Array, Error>>()?))
+        });
     call.volatile().into()
 }
 
@@ -65,6 +66,13 @@ fn head(name: &str, stream: &[&str], scope: &QueryScope) -> Result<Option<i64>, 
     if key_columns.len() != stream.len() {
         let columns = key_columns.join(", ");
         return Err(invalid(format!("stream_head() needs a value for each of ({columns})")));
+    }
+    let is_local = |(name, text): (&String, &&str)| {
+        let data_type = table.arrow.field_with_name(name).map(|it| it.data_type());
+        matches!(data_type, Ok(DataType::Timestamp(_, Some(_)))) && without_offset(text) == *text
+    };
+    if scope.mode.zone.is_some() && key_columns.iter().zip(stream).any(is_local) {
+        return Err(unsupported("a time without an offset in stream_head(), outside UTC,"));
     }
     let prefix = match stream.is_empty() {
         true => Vec::new(),

@@ -91,15 +91,12 @@ pub fn record(bytes: &[u8]) -> bool {
     Table::from_byte(table).is_some_and(|table| is_value_of(table, value))
 }
 
-#[expect(clippy::too_many_lines, reason = "one line for each table")]
 fn is_value_of(table: Table, value: &[u8]) -> bool {
     match table {
         Table::Clock | Table::SessionCount => is_record::<u64>(table, value),
         Table::Session => is_record::<SessionRecord>(table, value),
         Table::SessionResult => is_record::<ResultRecord>(table, value),
-        Table::SessionByActivity | Table::Planned | Table::PausedJob | Table::RetiredHeads => {
-            value.is_empty()
-        }
+        Table::SessionByActivity | Table::Planned | Table::PausedJob => value.is_empty(),
         Table::Upload => is_record::<UploadRecord>(table, value),
         Table::UploadPart => is_record::<UploadPartRecord>(table, value),
         Table::Name | Table::BranchName => is_record::<NameRecord>(table, value),
@@ -108,9 +105,7 @@ fn is_value_of(table: Table, value: &[u8]) -> bool {
         Table::Counters => is_record::<DatasetCounters>(table, value),
         Table::Delta => is_record::<DeltaRecord>(table, value),
         Table::File => is_record::<FileRecord>(table, value),
-        Table::Tombstone | Table::UploadKeys => {
-            KeyBlock::parse(Bytes::copy_from_slice(value)).is_ok()
-        }
+        Table::Tombstone | Table::UploadKeys => KeyBlock::parse(value.to_vec().into()).is_ok(),
         Table::Sweep => is_record::<SweepRecord>(table, value),
         Table::View => is_record::<ViewRecord>(table, value),
         Table::UserExtension => is_record::<crate::catalog::UserExtension>(table, value),
@@ -160,13 +155,23 @@ fn is_value_of(table: Table, value: &[u8]) -> bool {
         Table::Erasure => is_record::<crate::record::ErasureRecord>(table, value),
         Table::Rewritten | Table::BackupLocation => is_record::<u64>(table, value),
         Table::ErasurePart | Table::ErasureQueue => true,
+        Table::Tag => is_record::<crate::record::TagRecord>(table, value),
+        Table::Lance => is_record::<LanceRecord>(table, value),
+        Table::StreamTable | Table::StreamCounters | Table::StreamHead => of_streams(table, value),
+        Table::FirstPosition | Table::RetiredHeads | Table::Consumer => of_streams(table, value),
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "its caller has matched the table")]
+fn of_streams(table: Table, value: &[u8]) -> bool {
+    match table {
         Table::StreamTable => is_record::<crate::record::StreamTableRecord>(table, value),
         Table::StreamCounters => is_record::<crate::record::StreamCounters>(table, value),
         Table::StreamHead => is_record::<crate::record::StreamHead>(table, value),
         Table::FirstPosition => is_record::<i64>(table, value),
         Table::Consumer => is_record::<crate::record::ConsumerRecord>(table, value),
-        Table::Tag => is_record::<crate::record::TagRecord>(table, value),
-        Table::Lance => is_record::<LanceRecord>(table, value),
+        Table::RetiredHeads => value.is_empty(),
+        _ => false,
     }
 }
 

@@ -70,8 +70,9 @@ async fn request_of(
     if dataset.key_columns.is_empty() {
         return Err(alluvium_engine::Error::Rejected(Rejection::Keyless).into());
     }
-    let keys =
-        typed_keys(&arguments.key, &dataset)?.into_iter().map(|values| v1::TextKey { values });
+    let has_positions = dataset.columns.iter().any(|it| it.name == alluvium_types::POSITION_COLUMN);
+    let keys = typed_keys(&arguments.key, &dataset, has_positions)?;
+    let keys = keys.into_iter().map(|values| v1::TextKey { values });
     let batches = arguments.keys_from.as_deref().map(|path| keys_in_file(path, &dataset));
     let stream = stream_of(&batches.transpose()?.unwrap_or_default());
     let arrow_stream = stream.map_err(alluvium_rows::Error::from)?.into();

@@ -43,11 +43,8 @@ async fn restore(
     // Before the download, which may take long.
     target.status().await?;
     if target.dataset(new_name, None).await.is_ok() {
-        let exists = Failure::of_kind(
-            ErrorKind::Conflict,
-            format!("table {new_name:?} already exists"),
-            None,
-        );
+        let message = format!("table {new_name:?} already exists");
+        let exists = Failure::of_kind(ErrorKind::Conflict, message, None);
         return Err(exists.with_hint("choose another name with --as"));
     }
     let scratch = Scratch::new()?;

@@ -285,7 +285,7 @@ fn keys_of(arguments: &Tombstone, dataset: &v1::Dataset) -> Result<TombstoneKeys
     }
     match &arguments.keys_from {
         Some(path) => keys_in_file(path, dataset).map(TombstoneKeys::Batches),
-        None => typed_keys(&arguments.key, dataset).map(TombstoneKeys::Texts),
+        None => typed_keys(&arguments.key, dataset, false).map(TombstoneKeys::Texts),
     }
 }
 
@@ -296,11 +296,14 @@ pub(super) fn keys_in_file(
     keys_in(&Source::at(path), &key_schema(dataset)?)
 }
 
+/// With `takes_streams`, the last column may be left out, which the server accepts of a stream table.
 pub(super) fn typed_keys(
     texts: &[String],
     dataset: &v1::Dataset,
+    takes_streams: bool,
 ) -> Result<Vec<Vec<String>>, Failure> {
-    texts.iter().map(|text| typed_key(text, dataset.key_columns.len())).collect()
+    let columns = dataset.key_columns.len();
+    texts.iter().map(|text| typed_key(text, columns, takes_streams)).collect()
 }
 
 fn key_schema(dataset: &v1::Dataset) -> Result<Schema, Failure> {
@@ -348,7 +351,7 @@ fn key_file_failure(error: alluvium_ingest::Error) -> Failure {
 }
 
 /// Splits a key at its commas; a value that has one stands in quotes, as in CSV.
-fn typed_key(text: &str, columns: usize) -> Result<Vec<String>, Failure> {
+fn typed_key(text: &str, columns: usize, may_be_short: bool) -> Result<Vec<String>, Failure> {
     let mut reader =
         csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(text.as_bytes());
     let mut record = csv::StringRecord::new();
@@ -358,7 +361,7 @@ fn typed_key(text: &str, columns: usize) -> Result<Vec<String>, Failure> {
         // An empty text is the key of one empty value.
         false => vec![String::new()],
     };
-    if values.len() != columns {
+    if values.len() != columns && !(may_be_short && values.len() + 1 == columns) {
         let found = values.len();
         let message =
             format!("wrong number of values in key {text:?}: expected {columns}, found {found}");
@@ -439,10 +442,10 @@ mod tests {
 
     #[test]
     fn a_typed_key_is_split_as_csv_and_must_have_a_value_a_column() {
-        assert_eq!(typed_key("a,b", 2), Ok(vec!["a".to_owned(), "b".to_owned()]));
-        assert_eq!(typed_key("\"a,b\"", 1), Ok(vec!["a,b".to_owned()]));
-        assert_eq!(typed_key("", 1), Ok(vec![String::new()]));
-        let failure = typed_key("a,b", 1).expect_err("one column");
+        assert_eq!(typed_key("a,b", 2, false), Ok(vec!["a".to_owned(), "b".to_owned()]));
+        assert_eq!(typed_key("\"a,b\"", 1, false), Ok(vec!["a,b".to_owned()]));
+        assert_eq!(typed_key("", 1, false), Ok(vec![String::new()]));
+        let failure = typed_key("a,b", 1, false).expect_err("one column");
         assert_eq!(failure.message, "wrong number of values in key \"a,b\": expected 1, found 2");
     }
 

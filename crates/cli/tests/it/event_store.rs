@@ -53,8 +53,9 @@ async fn the_client_appends_reads_subscribes_and_advances() {
     ] {
         client.execute(&statement, write()).await.expect("it is created");
     }
-    assert!(client.event_stream("plain", &["0x00ff", "a"]).await.is_err());
-    assert!(client.event_stream("carts", &["a"]).await.is_err());
+    let plain = client.event_stream("plain", &["0x00ff", "a"]).await.expect_err("no stream table");
+    assert!(plain.to_string().contains("is not a stream table"), "{plain}");
+    client.event_stream("carts", &["a"]).await.expect_err("a value is missing");
     let one = client.event_stream("carts", &["0x00ff", "it's"]).await.expect("a stream");
     let other = one.sibling(&["\\x00ff", "b"]).expect("a stream");
     assert_eq!(client.stream_head(&one).await.expect("it is read"), None);

@@ -1,6 +1,6 @@
 //! Hints: what the user can do about an error.
 
-use alluvium_types::{ErrorKind, Rejection};
+use alluvium_types::{DefinitionFault, ErrorKind, Rejection};
 
 use super::{Error, PlaceFault};
 
@@ -23,6 +23,9 @@ impl Error {
             }
             Self::Rejected(Rejection::SchemaVersion { .. }) => {
                 "the columns of the table were changed concurrently; retry the write"
+            }
+            Self::Rejected(Rejection::Definition(DefinitionFault::WrongVersion(_))) => {
+                "the head includes the earlier rows of this write, so sort those of a stream by version"
             }
             Self::Rejected(Rejection::LanceColumn { .. }) => {
                 "rename or replace the column, or use the table with lance = 'off'"

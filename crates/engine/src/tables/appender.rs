@@ -311,7 +311,8 @@ impl Appender {
     /// Takes the write of all rows. The table must have been found.
     fn take_table(&mut self) -> Result<TableWrite, Error> {
         let mut table = self.table.take().expect("the table was found");
-        table.events.is_numbered = self.is_numbered();
+        let numbering = self.events.as_ref().map(|it| &it.numbering);
+        table.events.numbering = numbering.filter(|it| it.is_used()).cloned();
         if let Some(rows) = std::mem::take(&mut self.waiting).joined()? {
             table.push(rows);
         }

@@ -7,6 +7,7 @@ use alluvium_relations::schemas::is_temporary;
 use alluvium_scan::scope::QueryScope;
 use alluvium_semantics::error::{Error, unsupported};
 use alluvium_sql::parser::ddl::{ParsedTable, TableClauses};
+use alluvium_types::Property;
 
 use super::ddl::{Ddl, DdlAction};
 use super::{Change, layout};
@@ -34,6 +35,11 @@ impl Planner {
             if definition.rows.is_some() {
                 return Err(unsupported("CREATE TABLE AS for a stream table, which needs a key,"));
             }
+            if definition.properties.contains(&Property::EnforcedKey(false)) {
+                return Err(unsupported("a stream table whose key is NOT ENFORCED"));
+            }
+            let is_keyed = !definition.table.key_columns.is_empty();
+            definition.properties.extend(is_keyed.then_some(Property::EnforcedKey(true)));
             definition.then.push(DdlAction::Stream(definition.table.name.clone(), stream));
         }
         if has_rows {

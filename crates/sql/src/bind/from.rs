@@ -67,16 +67,12 @@ impl Binder<'_> {
                     (args.as_ref().is_some_and(|it| it.settings.is_some()), "SETTINGS"),
                     (args.is_none() && *with_ordinality, "WITH ORDINALITY after a table"),
                 ])?;
-                match args {
-                    Some(args) => {
-                        (self.called(name, &args.args, *with_ordinality, alias.as_ref())?, alias)
-                    }
-                    None => {
-                        let is_whole =
-                            alias.as_ref().is_some_and(|it| it.name.value == ALL_COLUMNS);
-                        (self.table(parts_of(name)?, is_whole)?, alias)
-                    }
-                }
+                let is_whole = alias.as_ref().is_some_and(|it| it.name.value == ALL_COLUMNS);
+                let source = match args {
+                    Some(args) => self.called(name, &args.args, *with_ordinality, alias.as_ref()),
+                    None => self.table(parts_of(name)?, is_whole),
+                };
+                (source?, alias)
             }
             TableFactor::Function { lateral: _, name, args, with_ordinality, alias } => {
                 (self.called(name, args, *with_ordinality, alias.as_ref())?, alias)

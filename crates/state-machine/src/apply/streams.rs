@@ -114,7 +114,9 @@ fn enable(
         own.layout.cluster_by = first.cloned().collect();
     }
     properties::put(draft, &object, &own)?;
-    Ok(StreamTableRecord { position, mode: StreamMode::On(rules) })
+    let earlier = catalog::stream_table(draft.view(), table.dataset)?;
+    let former = earlier.map(|it| [it.former, vec![it.position]].concat()).unwrap_or_default();
+    Ok(StreamTableRecord { position, former, mode: StreamMode::On(rules) })
 }
 
 /// Refuses a definition that does not fit a table's positions or streams.
@@ -266,7 +268,7 @@ pub(super) fn copy(
     };
     let is_frozen = starts_branch && mode != StreamMode::Off;
     let mode = if is_frozen { StreamMode::Frozen } else { StreamMode::Off };
-    let record = StreamTableRecord { position: schema.fields[place].id, mode };
+    let record = StreamTableRecord { position: schema.fields[place].id, former: Vec::new(), mode };
     draft.put_small(Table::StreamTable, Key::dataset(clone), &record);
     for key in catalog::keys(draft.view(), Table::Delta, &Key::dataset(clone))? {
         if let Some(first) = draft.view().get(Table::FirstPosition, &key.with_dataset(source))? {

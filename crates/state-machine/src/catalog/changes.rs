@@ -103,7 +103,9 @@ pub fn page_end(
     mut upto: LogIndex,
 ) -> Result<LogIndex, ViewError> {
     let first = after.next().max(super::created_at(view, key)?);
-    if let Some((index, _)) = schema_changes(view, key, first, upto)?.first() {
+    // Below the floor the version at `first` is unknown, and so earlier changes are listed too.
+    if let Some((index, _)) = schema_changes(view, key, first, upto)?.iter().find(|it| first < it.0)
+    {
         upto = LogIndex(index.0 - 1);
     }
     let deltas = ever_stored(view, Table::Delta, key, after, upto, PAGE_WRITES)?;

@@ -29,8 +29,11 @@ pub fn position_column(
     let Some(place) = schema.fields.iter().position(|it| it.name == POSITION_COLUMN) else {
         return Ok(None);
     };
-    let record = stream_table(view, table)?.filter(|it| it.position == schema.fields[place].id);
-    Ok(record.map(|it| (place, it.mode)))
+    let id = schema.fields[place].id;
+    Ok(stream_table(view, table)?.and_then(|it| match it.position == id {
+        true => Some((place, it.mode)),
+        false => it.former.contains(&id).then_some((place, StreamMode::Off)),
+    }))
 }
 
 /// Returns the rules of a table, if it takes events under this schema.

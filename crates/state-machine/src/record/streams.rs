@@ -5,10 +5,12 @@ use bincode::{Decode, Encode};
 use alluvium_types::{ConsumerPosition, DatasetKey, FieldId, LogIndex, UserName};
 
 /// A table that has positions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StreamTableRecord {
     /// Its [`alluvium_types::POSITION_COLUMN`].
     pub position: FieldId,
+    /// Those of its earlier conversions, which its history still has.
+    pub former: Vec<FieldId>,
     /// Which writes it takes.
     pub mode: StreamMode,
 }

@@ -159,8 +159,10 @@ impl SchemaProvider for SystemSchema {
     async fn table(&self, word: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
         let name = split_version(word);
         let at = self.scope.read_index(name.version.as_ref())?;
-        // They show names, statistics and keys of every dataset.
-        self.scope.require_read_all(&format!("reading system.{}", name.name))?;
+        // The others show names, statistics and keys of every dataset.
+        if !["consumers", "stream_tables"].contains(&name.name.as_str()) {
+            self.scope.require_read_all(&format!("reading system.{}", name.name))?;
+        }
         Ok(system::table(&name.name, at, &self.scope))
     }
 

@@ -285,9 +285,7 @@ impl<'a> Planner<'a> {
         let merged = self.target(dataset, self.at)?;
         let mut changes =
             self.compare_rows(branch.dataset, Some(dataset), &columns, &mut report).await?;
-        if changes.is_changed && merged.streams(&self.merged())?.is_some() {
-            report.conflict("changed on the branch, a stream table on main", None);
-        }
+        self.check_mutable(&merged, changes.is_changed, &mut report)?;
         report.summary.change = match (is_renamed, changes.is_truncated, is_altered) {
             (true, ..) => "renamed",
             (_, true, _) => "truncated",
@@ -308,6 +306,18 @@ impl<'a> Planner<'a> {
         self.rows.push(TableRows { target: merged, changes });
         self.redefined.extend((is_renamed || steps_before < self.steps.len()).then_some(dataset));
         Ok(Some(report))
+    }
+
+    fn check_mutable(
+        &self,
+        merged: &Target,
+        is_changed: bool,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        if is_changed && merged.streams(&self.merged())?.is_some() {
+            report.conflict("changed on the branch, a stream table on main", None);
+        }
+        Ok(())
     }
 
     pub(super) fn configure(

@@ -56,7 +56,7 @@ impl Transaction {
                     None => self.table_write(self.table(dataset)?),
                 };
                 table.take_changes(&self.pending);
-                table.events.is_numbered = self.numbering.is_used();
+                table.events.numbering = self.numbering.is_used().then(|| self.numbering.clone());
                 // An older format has no such default.
                 if is_new(dataset) && DEFINITION_FORMAT <= catalog::format(self.executor.cx.view())?
                 {

@@ -125,6 +125,7 @@ impl Transaction {
     ) -> Result<Checked<Spool>, Error> {
         let Some(new) = &change.proposed else { return Ok(Checked::default()) };
         let output = self.subquery(&new.rows, SqlOptions::default()).await?;
+        let numbered = self.numbering.counts();
         let rows = self.collect_checked(self.completed(output, &new.columns, target)?).await?;
         let Conflicts { existing, is_taken, is_new, has_repeat } = match change.arbiters.is_empty()
         {
@@ -138,7 +139,8 @@ impl Transaction {
         let taken = select(Spool::clone(&rows), is_taken).await?;
         seen.bind(PROPOSED_TABLE, columns.clone(), self.at, taken);
         seen.bind(EXISTING_TABLE, columns, self.at, existing);
-        rows.select(is_new).await
+        let (proposed, new) = (rows.len(), rows.select(is_new).await?);
+        self.check_skipped(numbered, proposed, new.len()).map(|()| new)
     }
 
     /// Runs the actions, and removes their old rows in the cheapest way.

@@ -52,6 +52,23 @@ impl Transaction {
         table.extend(runs, rows, is_final.then(|| self.executor.cx.view()))
     }
 
+    /// Omitted versions are chosen before `ON CONFLICT` skips rows, and would then be wrong. `before`
+    /// has the counts of the numbering without this statement's rows.
+    pub(super) fn check_skipped(
+        &self,
+        before: [usize; 2],
+        proposed: usize,
+        kept: usize,
+    ) -> Result<(), Error> {
+        let [has_given, has_omitted] = [0, 1].map(|it| before[it] < self.numbering.counts()[it]);
+        match !has_omitted || kept == proposed || (kept == 0 && !has_given) {
+            true => Ok(()),
+            false => {
+                Err(unsupported("skipping only some events of a statement that omits versions"))
+            }
+        }
+    }
+
     /// As [`Self::note_events`], for rows of any table.
     pub(super) async fn note_all(&mut self, target: &Target, rows: &Spool) -> Result<(), Error> {
         let Some(table) = self.stream_table(target)? else { return Ok(()) };

@@ -1,8 +1,8 @@
 //! Completes new events: an omitted version gets the next one of its stream, and the positions are
 //! left NULL, because only the log can assign them.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use alluvium_state_machine::record::StreamMode;
@@ -23,21 +23,35 @@ use crate::tables::generated::inputs;
 /// The versions that the rows of one write have reached. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Numbering {
+    // Shared by the slices of the write, and never held across an await.
     last: Arc<Mutex<BTreeMap<Vec<u8>, i64>>>,
     /// Those of the transaction's earlier statements.
     earlier: Arc<Runs>,
-    is_used: Arc<AtomicBool>,
+    /// The numbers of its rows with a given version, and with an omitted one.
+    counts: Arc<[AtomicUsize; 2]>,
+    /// The streams whose first version it has chosen, by their hashes.
+    chosen: Arc<Mutex<BTreeSet<u128>>>,
 }
 
 impl Numbering {
-    /// Returns a numbering that continues some runs, and shares only [`Self::is_used`].
+    /// Returns a numbering that continues some runs, and shares only what it has chosen.
     pub(crate) fn after(&self, earlier: Arc<Runs>) -> Self {
-        Self { last: Arc::default(), earlier, is_used: Arc::clone(&self.is_used) }
+        Self { last: Arc::default(), earlier, ..self.clone() }
     }
 
     /// Returns whether it has chosen a version.
     pub(crate) fn is_used(&self) -> bool {
-        self.is_used.load(Ordering::Relaxed)
+        0 < self.counts()[1]
+    }
+
+    /// Returns the numbers of rows so far whose version was given, and omitted.
+    pub(crate) fn counts(&self) -> [usize; 2] {
+        self.counts.each_ref().map(|it| it.load(Ordering::Relaxed))
+    }
+
+    /// Returns whether it has derived a stream's versions from its head.
+    pub(crate) fn has_chosen(&self, stream: u128) -> bool {
+        self.chosen.lock().unwrap_or_else(PoisonError::into_inner).contains(&stream)
     }
 
     /// Returns a hash of one of its streams.
@@ -101,7 +115,10 @@ impl Events {
             }
             false => Int64Array::new_null(count),
         };
+        numbering.counts[0].fetch_add(count - given.null_count(), Ordering::Relaxed);
+        numbering.counts[1].fetch_add(given.null_count(), Ordering::Relaxed);
         let mut last = numbering.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut chosen = numbering.chosen.lock().unwrap_or_else(PoisonError::into_inner);
         let mut versions = Vec::with_capacity(count);
         for (prefix, given) in prefixes.into_iter().zip(&given) {
             let own =
@@ -109,11 +126,12 @@ impl Events {
             let version = match given {
                 Some(given) => given,
                 None => {
-                    numbering.is_used.store(true, Ordering::Relaxed);
-                    let head = own()
-                        .map_or_else(|| table.head(self.cx.view(), &prefix), |it| Ok(Some(it)));
-                    head?
-                        .unwrap_or(0)
+                    let mut head = own();
+                    if head.is_none() {
+                        chosen.insert(table.hash(&prefix));
+                        head = table.head(self.cx.view(), &prefix)?;
+                    }
+                    head.unwrap_or(0)
                         .checked_add(1)
                         .ok_or_else(|| exhausted(&table.version.name))?
                 }

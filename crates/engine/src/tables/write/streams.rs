@@ -92,6 +92,11 @@ impl StreamTable {
         Ok(all)
     }
 
+    /// Returns the hash that identifies the stream of a prefix.
+    pub(super) fn hash(&self, prefix: &[u8]) -> u128 {
+        self.rules.stream(prefix)
+    }
+
     /// Returns the last version of a stream, as this node has applied it.
     pub(crate) fn head(&self, view: &dyn View, prefix: &[u8]) -> Result<Option<i64>, Error> {
         Ok(catalog::stream_head(view, &self.rules, self.rules.stream(prefix))?.map(|it| it.last))

@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::tables::ddl::Tables;
 use crate::tables::keys::blocks_of;
 use crate::tables::upload::Upload;
+use crate::tables::write::numbering::Numbering;
 use crate::tables::write::read_set::ReadSet;
 use crate::tables::write::streams::{Runs, StreamTable};
 use crate::tables::write::{WriteSet, is_new};
@@ -23,8 +24,8 @@ const INLINE_STREAMS_MAX: usize = 512;
 pub(crate) struct Events {
     /// Whether it is the work of the table's TTL, and adds no events.
     pub(crate) is_expiry: bool,
-    /// See [`StreamHeads::is_numbered`].
-    pub(crate) is_numbered: bool,
+    /// What has chosen its omitted versions, if it had any.
+    pub(crate) numbering: Option<Numbering>,
     /// Those of the staged rows.
     runs: Runs,
     /// The runs, once they are staged too.
@@ -77,7 +78,7 @@ impl TableWrite {
 
     fn heads(&self, runs: RunSource) -> StreamHeads {
         let (schema_version, is_numbered) =
-            (self.target.record.schema_version, self.events.is_numbered);
+            (self.target.record.schema_version, self.events.numbering.is_some());
         StreamHeads { schema_version, runs, is_numbered }
     }
 
@@ -117,9 +118,7 @@ impl WriteSet {
         error: Error,
     ) -> Error {
         let Error::Rejected(Rejection::Definition(DefinitionFault::HeadMoved {
-            stream,
-            head,
-            is_numbered,
+            stream, head, ..
         })) = error
         else {
             return error;
@@ -128,12 +127,12 @@ impl WriteSet {
             let table = write.streams(tables).ok()??;
             let unstaged = table.runs(write.changes.rows.in_memory()?).ok()?;
             let mut all = [&write.events.runs, &unstaged].into_iter();
-            Some((write.dataset(), all.find_map(|runs| table.explain(runs, stream, head))?))
+            Some((write, all.find_map(|runs| table.explain(runs, stream, head))?))
         });
         match explained {
-            Some((dataset, _)) if is_numbered => {
-                reads.overtaken = Some(dataset);
-                reads.conflict_in(&tables.cx, dataset, tables.cx.applied())
+            Some((write, _)) if write.events.numbering.iter().any(|it| it.has_chosen(stream)) => {
+                reads.overtaken = Some(write.dataset());
+                reads.conflict_in(&tables.cx, write.dataset(), tables.cx.applied())
             }
             Some((_, explained)) => explained,
             None => error,
