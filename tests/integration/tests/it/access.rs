@@ -114,7 +114,7 @@ async fn every_call_and_route_takes_whom_the_table_names_and_nobody_else() {
 }
 
 /// An example of each statement in the table of privileges.
-const STATEMENTS: [(&str, &str); 47] = [
+const STATEMENTS: [(&str, &str); 50] = [
     ("SELECT", "SELECT key FROM t"),
     ("SELECT of a system table", "SELECT * FROM system.files"),
     ("EXPLAIN", "EXPLAIN SELECT key FROM t"),
@@ -129,6 +129,9 @@ const STATEMENTS: [(&str, &str); 47] = [
     ("CREATE SCHEMA", "CREATE SCHEMA s"),
     ("DROP SCHEMA", "DROP SCHEMA s"),
     ("ALTER SCHEMA", "ALTER SCHEMA public OWNER TO guest"),
+    ("CREATE CONSUMER", "CREATE CONSUMER mailer FOR t"),
+    ("ALTER CONSUMER", "ALTER CONSUMER mailer SET (hold = '1 day')"),
+    ("DROP CONSUMER", "DROP CONSUMER mailer"),
     ("CREATE SEQUENCE", "CREATE SEQUENCE numbers"),
     ("ALTER SEQUENCE", "ALTER SEQUENCE numbers RESTART"),
     ("DROP SEQUENCE", "DROP SEQUENCE numbers"),
@@ -171,6 +174,9 @@ fn setup_of(call: &str) -> &'static [&'static str] {
         }
         "CREATE SCHEMA" => &["DROP SCHEMA IF EXISTS s"],
         "DROP SCHEMA" => &["CREATE SCHEMA IF NOT EXISTS s"],
+        "CREATE CONSUMER" | "ALTER CONSUMER" | "DROP CONSUMER" => {
+            &["DROP CONSUMER IF EXISTS mailer"]
+        }
         "CREATE SEQUENCE" => &["DROP SEQUENCE IF EXISTS numbers"],
         "ALTER SEQUENCE" | "DROP SEQUENCE" => &["CREATE SEQUENCE IF NOT EXISTS numbers"],
         "CREATE BRANCH" => &["DROP BRANCH IF EXISTS fresh"],
@@ -215,6 +221,11 @@ async fn every_statement_is_done_for_whom_the_table_names_and_nobody_else() {
                 node.execute(&caller(), setup).await.expect("the owner may");
             }
             let acting = acting(node, user).await;
+            if matches!(call, "ALTER CONSUMER" | "DROP CONSUMER") {
+                // Only its creator or an administrator may change it.
+                let creator = if Some(Role::Writer) <= everywhere { &acting } else { node };
+                creator.execute(&caller(), "CREATE CONSUMER mailer FOR t").await.expect("it may");
+            }
             let done = match alluvium_engine::is_change(text) {
                 true => acting.execute(&caller(), text).await.map(drop),
                 false => query_text(&acting, text).await.map(drop),
