@@ -22,6 +22,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(300);
 
 /// What a [`Subscription`] has next.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub enum Delivery {
     /// Changes of one table, or none while the tables are idle.
     Changes {

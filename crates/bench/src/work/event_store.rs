@@ -214,10 +214,10 @@ impl Received {
     async fn follow(&mut self, client: &Client, expected: u64) -> Result<()> {
         let mut subscription = client.subscribe(CONSUMER, None);
         while self.rows < expected {
-            match subscription.receive().await? {
-                Delivery::Changes { rows, .. } => rows.iter().try_for_each(|it| self.add(it))?,
-                Delivery::Restart => bail!("the feed was interrupted"),
-            }
+            let Delivery::Changes { rows, .. } = subscription.receive().await? else {
+                bail!("the feed was interrupted")
+            };
+            rows.iter().try_for_each(|it| self.add(it))?;
         }
         Ok(())
     }

@@ -221,7 +221,8 @@ async fn every_statement_is_done_for_whom_the_table_names_and_nobody_else() {
                 node.execute(&caller(), setup).await.expect("the owner may");
             }
             let acting = acting(node, user).await;
-            if matches!(call, "ALTER CONSUMER" | "DROP CONSUMER") {
+            let names_consumer = matches!(call, "ALTER CONSUMER" | "DROP CONSUMER");
+            if names_consumer {
                 // Only its creator or an administrator may change it.
                 let creator = if Some(Role::Writer) <= everywhere { &acting } else { node };
                 creator.execute(&caller(), "CREATE CONSUMER mailer FOR t").await.expect("it may");
@@ -236,8 +237,10 @@ async fn every_statement_is_done_for_whom_the_table_names_and_nobody_else() {
                 Needs::Any(role) | Needs::All(role) => Some(role) <= everywhere,
             };
             let found = done.map_err(|error| error.kind());
-            let expect = if is_enough { Ok(()) } else { Err(ErrorKind::PermissionDenied) };
-            assert_eq!(found, expect, "{text} for {user}");
+            // A consumer does not exist for a user who cannot read its tables.
+            let is_hidden = names_consumer && on_t.is_none();
+            let refusal = if is_hidden { ErrorKind::NotFound } else { ErrorKind::PermissionDenied };
+            assert_eq!(found, if is_enough { Ok(()) } else { Err(refusal) }, "{text} for {user}");
         }
     }
 }
