@@ -262,7 +262,7 @@ def test_as_of_takes_a_parameter(serve):
         assert db.execute(query, (index, "a"), prepare=True).fetchall() == [(count,)]
     db.execute("PREPARE past AS SELECT count(*) FROM events AS OF $1")
     assert select(db, f"EXECUTE past({points[0][0]})") == [(1,)]
-    with refused("42601"):
+    with refused("22023"):
         db.execute("EXECUTE past(NULL)")
 
 
