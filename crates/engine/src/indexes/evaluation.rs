@@ -19,6 +19,8 @@ use crate::indexes::plan::StoredIndex;
 use crate::indexes::recall::{Queries, vectors};
 
 const QUERIES_MAX: usize = 1_000;
+/// The stored vectors that are the queries without an evaluation set.
+const DRAWN_QUERIES: u32 = 64;
 
 fn texts(keys: &ArrayRef) -> Result<StringArray, alluvium_rows::Error> {
     Ok(alluvium_rows::cast::cast(keys, &DataType::Utf8)?.as_string().clone())
@@ -41,7 +43,7 @@ pub(super) async fn queries(
     let set = catalog::tuning(cx.view(), table.dataset, &index.record.name)?.evaluation;
     let set = set.map(|it| catalog::dataset(cx.view(), it, LogIndex::MAX)).transpose()?.flatten();
     let Some(set) = set.filter(|it| !it.dropped) else {
-        return Ok(Queries::draw(version, index, file).await?);
+        return Ok(Queries::draw(version, index, file, DRAWN_QUERIES).await?);
     };
     let schema = |it: &DatasetRecord| {
         catalog::schema(cx.view(), it.dataset, it.schema_version, LogIndex::MAX)

@@ -16,7 +16,6 @@ use roaring::RoaringBitmap;
 
 use crate::indexes::plan::StoredIndex;
 
-const QUERIES: u32 = 64;
 const NEIGHBORS: usize = 10;
 /// A query's time is the best of this many runs; the first also loads the index.
 const RUNS: usize = 3;
@@ -40,6 +39,13 @@ struct Query {
     nearest: Vec<f64>,
     /// The rows that it must find instead, if it is from an evaluation set.
     expected: RoaringBitmap,
+}
+
+impl Query {
+    /// Returns how many rows it must find.
+    fn neighbors(&self) -> usize {
+        self.nearest.len() + self.expected.iter().len()
+    }
 }
 
 /// Returns the vectors in the first column of a batch.
@@ -92,11 +98,13 @@ impl Queries {
         (!queries.is_empty()).then_some(Self { column, metric, rows, queries, vectors })
     }
 
-    /// Chooses queries from a file and finds their neighbors; `None` if no vector has one.
+    /// Chooses up to `count` queries from a file and finds their neighbors; `None` if no vector
+    /// has one.
     pub(super) async fn draw(
         version: &dyn IndexedVersion,
         index: &StoredIndex,
         file: FileId,
+        count: u32,
     ) -> Result<Option<Self>, Error> {
         let (Some(metric), Some(stored)) =
             (index.record.method().metric(), version.version().files.get(&file))
@@ -110,7 +118,7 @@ impl Queries {
             let has_distance = distance(metric, vector, vector).is_finite();
             vectors += u64::from(has_distance);
             if next <= position && has_distance {
-                next = position.saturating_add(rows.div_ceil(QUERIES));
+                next = position.saturating_add(rows.div_ceil(count));
                 queries.push(Query { position, vector: vector.to_vec(), ..Query::default() });
             }
         })
@@ -131,23 +139,26 @@ impl Queries {
         Ok((!queries.is_empty()).then_some(Self { column, metric, rows, queries, vectors }))
     }
 
-    /// Returns the recall of a segment of the file.
-    pub(super) async fn recall(
+    /// Returns whether a segment of the file has the `needed` recall. Stops once it cannot.
+    pub(super) async fn reaches(
         &self,
         version: &dyn IndexedVersion,
         segment: &Segment,
         params: SearchParams,
-    ) -> Result<Recall, Error> {
-        let mut hits = 0;
+        needed: Recall,
+    ) -> Result<bool, Error> {
+        let mut possible_hits: usize = self.queries.iter().map(Query::neighbors).sum();
         for query in &self.queries {
-            hits += self.hits(version, segment, params, query).await?;
+            possible_hits -= query.neighbors() - self.hits(version, segment, params, query).await?;
+            if self.share(possible_hits) < needed {
+                return Ok(false);
+            }
         }
-        Ok(self.share(hits))
+        Ok(true)
     }
 
     fn share(&self, hits: usize) -> Recall {
-        let expected: usize =
-            self.queries.iter().map(|it| it.nearest.len() + it.expected.iter().len()).sum();
+        let expected: usize = self.queries.iter().map(Query::neighbors).sum();
         u16::try_from(hits * usize::from(Recall::FULL.0) / expected).map_or(Recall::FULL, Recall)
     }
 

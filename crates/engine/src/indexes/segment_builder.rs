@@ -18,6 +18,9 @@ use crate::indexes::recall::Queries;
 pub(super) const APPROXIMATE_VECTORS_MIN: u64 = 512;
 /// The factors for the search parameters that are tried on each form.
 const EFFORTS: [u32; 4] = [1, 2, 4, 8];
+/// A badly connected part of a graph costs a few queries many neighbors each, and a smaller sample
+/// often has too few of those queries.
+const QUERIES: u32 = 256;
 
 pub(super) struct SegmentBuilder {
     pub(super) handle: Arc<dyn LanceTable>,
@@ -52,7 +55,7 @@ impl SegmentBuilder {
         if stored.is_none_or(|it| it.twin.rows < APPROXIMATE_VECTORS_MIN) {
             return Ok(None);
         }
-        let queries = Queries::draw(version.as_ref(), &self.index, self.new.file).await?;
+        let queries = Queries::draw(version.as_ref(), &self.index, self.new.file, QUERIES).await?;
         Ok(queries.filter(|it| APPROXIMATE_VECTORS_MIN <= it.vectors))
     }
 
@@ -96,7 +99,7 @@ impl SegmentBuilder {
         let needed = Recall(floor.0.midpoint(Recall::FULL.0));
         for effort in EFFORTS.map(Some) {
             let segment = Segment { effort, ..segment.clone() };
-            if needed <= queries.recall(version, &segment, params).await? {
+            if queries.reaches(version, &segment, params, needed).await? {
                 return Ok(effort);
             }
         }

@@ -151,7 +151,7 @@ def scanned(db, query, *parameters):
 
 
 def recall_of_skewed_vectors(db):
-    random, rows, queries = np.random.default_rng(58), 1500, 30
+    random, rows, queries = np.random.default_rng(58), 1500, 200
     outlier, year, noise = random.normal(size=(3, rows + queries, 16))
     outlier[7] = 1000
     year[:, 0] = random.integers(1990, 2025, len(year))
