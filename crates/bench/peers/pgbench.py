@@ -16,11 +16,13 @@ EVENTS = (
 )
 FILL = f"INSERT INTO accounts SELECT n, 0, 'account ' || n FROM generate_series(1, {ROWS}) AS s(n)"
 ANY_ID = f"\\set id random(1, {ROWS})\n"
+ANY_ROW = f"\\set id random(1, {2**62})\nINSERT INTO {{}} VALUES (:id, 0, '{'x' * 240}');"
 SCRIPTS = {
     "select": ANY_ID + "SELECT balance FROM accounts WHERE id = :id;",
     "select-expression": ANY_ID + "SELECT balance + 1, upper(note) FROM accounts WHERE id = :id;",
     "update": ANY_ID + "UPDATE accounts SET balance = balance + 1 WHERE id = :id;",
-    "insert": f"\\set id random(1, {2**62})\nINSERT INTO accounts VALUES (:id, 0, '{'x' * 240}');",
+    "insert": ANY_ROW.format("accounts"),
+    "insert-plain": ANY_ROW.format("plain"),
     "insert-serial": f"INSERT INTO accounts (balance, note) VALUES (0, '{'x' * 240}');",
     # Each client has 100 streams of its own, and other ones in the warm-up.
     "append": "\\set stream (:client_id * 100 + :sent % 100) * 2 + :warm\n"
@@ -52,6 +54,9 @@ def create_table(url: str, script: str) -> str:
     if script == "append":
         sql(url, EVENTS + (" WITH (stream = 'on')" if is_ours else ""))
         return "events"
+    if script == "insert-plain":
+        sql(url, "CREATE TABLE plain (id bigint, balance bigint, note text)")
+        return "plain"
     key_type = "bigserial" if script == "insert-serial" else "bigint"
     sql(url, TABLE.format(key_type, "ENFORCED" if is_ours else ""))
     return "accounts"
