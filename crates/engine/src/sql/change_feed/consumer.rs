@@ -10,7 +10,7 @@ use alluvium_query::{ConsumerCursor, FeedCursor, FeedIdentity, table_reference};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::ConsumerRecord;
 use alluvium_types::{DatasetKey, DefinitionFault, LogIndex, Rejection, Role};
-use arrow::array::{ArrayRef, RecordBatch, StringArray};
+use arrow::array::{ArrayBuilder as _, RecordBatch, StringArray, StringBuilder};
 use futures::FutureExt as _;
 use futures::future::select_all;
 
@@ -118,8 +118,7 @@ impl Subscriber {
             return Err(Error::IndexOutOfRange { index, low: consumer.created_at, high });
         }
         let of_table = |table| {
-            let own = ChangeFeed::new(table_reference(table), Some(FeedCursor::after(index)));
-            (table, ChangeFeed { is_started: true, ..own })
+            (table, ChangeFeed::new(table_reference(table), Some(FeedCursor::after(index))))
         };
         feed.tables = consumer.tables.into_iter().map(of_table).collect();
         feed.cursor = Some(cursor);
@@ -153,15 +152,15 @@ impl Subscriber {
                 }
             };
             let Some(page) = self.read_ahead(own, page).await? else { continue };
-            let Some(rows) = self.take(own, page)? else { continue };
+            let Some(rows) = self.take(own, page) else { continue };
             self.client.proposer.who.audit_names(at, &name);
             let is_complete = own.cursor.index == index;
             feed.snapshots += usize::from(is_complete);
-            let mut ends = vec![None; rows.num_rows()];
+            let mut ends = Vec::new();
             if is_complete && is_last {
-                ends[rows.num_rows() - 1] = Some(*feed.cursor.insert(cursor.after(index)));
+                ends.push((rows.num_rows(), *feed.cursor.insert(cursor.after(index))));
             }
-            return labelled(rows, &name, &ends);
+            return labelled(&rows, &name, &ends);
         }
     }
 
@@ -192,17 +191,25 @@ impl Subscriber {
                 continue;
             }
             page.split_after(last);
-            let Some(rows) = self.take(own, page)? else { continue };
+            let Some(rows) = self.take(own, page) else { continue };
             self.client.proposer.who.audit_names(at, &name);
-            let without_cursors = rows.project(&[1]).map_err(alluvium_rows::Error::from)?;
-            let indexes = indexes_of(&without_cursors);
-            let ends = Vec::from_iter(indexes.iter().enumerate().map(|(row, &index)| {
-                let is_end = indexes.get(row + 1).map_or(own.cursor.skip() == 0, |it| index < *it);
-                (is_end && shared != Some(index)).then(|| cursor.after(LogIndex(index)))
-            }));
-            feed.cursor = ends.iter().rev().flatten().next().copied().or(feed.cursor);
-            return labelled(rows, &name, &ends).map(Some);
+            let (mut ends, mut passed) = (Vec::new(), 0);
+            for write in indexes_of(&rows).chunk_by(|a, b| a == b) {
+                passed += write.len();
+                let is_end = passed < rows.num_rows() || own.cursor.skip() == 0;
+                if is_end && shared != Some(write[0]) {
+                    ends.push((passed, *feed.cursor.insert(cursor.after(LogIndex(write[0])))));
+                }
+            }
+            return labelled(&rows, &name, &ends).map(Some);
         }
+    }
+
+    /// Returns the next rows of a page, and parks what is left of it.
+    fn take(&self, feed: &mut ChangeFeed, mut page: Page) -> Option<RecordBatch> {
+        let rows = page.take_plain(&mut feed.cursor);
+        self.put_back(feed, page);
+        rows
     }
 
     /// Returns the index of a table's next change, if that is at most `upto`. Its page is parked.
@@ -211,11 +218,14 @@ impl Subscriber {
             let at = self.cx().applied();
             let (identity, _) = self.followed(feed, at)?;
             let tail = self.feeds.tail(identity.table, &self.system)?;
+            // The first page is a query: it refuses expired changes, which the tail may still have.
+            let shared = feed.is_started.then_some(&*tail);
             let page = match feed.parked.take().and_then(|it| it.take()) {
                 Some(page) => Some(page),
-                None => self.next_page(feed, identity, at, Some(&tail)).await?,
+                None => self.next_page(feed, identity, at, shared).await?,
             };
             let Some(page) = page else {
+                feed.is_started = true;
                 if feed.cursor.index < upto {
                     let grown = tail.passes(feed.cursor.index);
                     drop(tokio::time::timeout(Duration::from_nanos(IDLE_NS_MAX), grown).await);
@@ -223,8 +233,9 @@ impl Subscriber {
                 continue;
             };
             let Some(page) = self.read_ahead(feed, page).await? else { continue };
+            feed.is_started = true;
             let Some(first) = page.first_index() else {
-                self.take(feed, page)?;
+                self.put_back(feed, page);
                 continue;
             };
             feed.parked = Some(self.feeds.park(page, self.cx().clock.monotonic_ns()));
@@ -234,15 +245,19 @@ impl Subscriber {
     }
 }
 
-/// Replaces the cursors of a table's feed by those of the consumer, and adds the table's name.
+/// Adds the table's name, and the cursors after some numbers of rows.
 fn labelled(
-    mut rows: RecordBatch,
+    rows: &RecordBatch,
     table: &str,
-    ends: &[Option<ConsumerCursor>],
+    ends: &[(usize, ConsumerCursor)],
 ) -> Result<RecordBatch, Error> {
-    rows.remove_column(0);
-    let names = StringArray::from_iter_values(std::iter::repeat_n(table, ends.len()));
-    let cursors = ends.iter().map(|it| it.map(|it| it.to_string())).collect::<StringArray>();
-    let rows = with_first(&rows, TABLE_COLUMN, Arc::new(names) as ArrayRef, false)?;
-    with_first(&rows, CURSOR_COLUMN, Arc::new(cursors), true)
+    let mut cursors = StringBuilder::with_capacity(rows.num_rows(), 0);
+    for (passed, cursor) in ends {
+        cursors.append_nulls(passed - 1 - cursors.len());
+        cursors.append_value(cursor.to_string());
+    }
+    cursors.append_nulls(rows.num_rows() - cursors.len());
+    let names = StringArray::new_repeated(table, rows.num_rows());
+    let rows = with_first(rows, TABLE_COLUMN, Arc::new(names), false)?;
+    with_first(&rows, CURSOR_COLUMN, Arc::new(cursors.finish()), true)
 }

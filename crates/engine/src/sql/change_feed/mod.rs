@@ -123,8 +123,10 @@ impl Subscriber {
             };
             let has_page = page.is_some();
             if let Some(page) = page {
-                let Some(page) = self.read_ahead(feed, page).await? else { continue };
-                if let Some(rows) = self.take(feed, page)? {
+                let Some(mut page) = self.read_ahead(feed, page).await? else { continue };
+                let rows = page.take(&mut feed.cursor)?;
+                self.put_back(feed, page);
+                if let Some(rows) = rows {
                     who.audit_names(at, &name);
                     return Ok(Changes { cursor: feed.cursor, rows: Some(rows) });
                 }
@@ -177,16 +179,14 @@ impl Subscriber {
         Ok((page.rewritten_at == rewritten_at).then_some(page))
     }
 
-    /// Returns the next rows of a page, and parks what is left of it.
-    fn take(&self, feed: &mut ChangeFeed, mut page: Page) -> Result<Option<RecordBatch>, Error> {
-        let rows = page.take(&mut feed.cursor)?;
+    /// Parks what is left of a page.
+    fn put_back(&self, feed: &mut ChangeFeed, page: Page) {
         if page.is_exhausted() {
             feed.cursor = page.identity.after(page.end);
             feed.span = feed.span.saturating_add(feed.span / 4 + 1);
         } else {
             feed.parked = Some(self.feeds.park(page, self.cx().clock.monotonic_ns()));
         }
-        Ok(rows)
     }
 
     /// Returns the changes after the cursor, unless there are none or the tail is still reading

@@ -175,29 +175,49 @@ impl Page {
         Ok(())
     }
 
-    /// Moves `cursor` past the next rows that are ready. Returns those that the filter keeps, each
-    /// with its cursor.
-    pub(super) fn take(&mut self, cursor: &mut FeedCursor) -> Result<Option<RecordBatch>, Error> {
-        let Some(mut rows) = self.ready.pop_front() else { return Ok(None) };
+    /// Returns the next rows that are ready, and the index of the change after them.
+    fn pop(&mut self) -> Option<(RecordBatch, u64)> {
+        let mut rows = self.ready.pop_front()?;
         while 1 < rows.num_rows() && BATCH_BYTES < slice_bytes(&rows) {
             let half = rows.num_rows() / 2;
             self.ready.push_front(rows.slice(half, rows.num_rows() - half));
             rows = rows.slice(0, half);
         }
+        Some((rows, self.ready.front().map_or(u64::MAX, |next| indexes_of(next)[0])))
+    }
+
+    /// Moves a cursor past `count` changes at one index, which a change at `next` follows.
+    fn pass(&self, cursor: &mut FeedCursor, index: u64, count: usize, next: u64) {
+        let before = LogIndex(index - 1);
+        *cursor = if index < next {
+            self.identity.after(LogIndex(index))
+        } else {
+            let earlier = if cursor.index == before { cursor.skip() } else { 0 };
+            self.identity.within(before, earlier + count as u64, self.rewritten_at)
+        };
+    }
+
+    /// As [`Self::take`], without a column of cursors. It must have no filter.
+    pub(super) fn take_plain(&mut self, cursor: &mut FeedCursor) -> Option<RecordBatch> {
+        let (rows, after_last) = self.pop()?;
+        let indexes = indexes_of(&rows);
+        let last = *indexes.last().expect("no empty batch is ready");
+        let count = indexes.len() - indexes.partition_point(|it| *it < last);
+        self.pass(cursor, last, count, after_last);
+        Some(rows)
+    }
+
+    /// Moves `cursor` past the next rows that are ready. Returns those that the filter keeps, each
+    /// with its cursor.
+    pub(super) fn take(&mut self, cursor: &mut FeedCursor) -> Result<Option<RecordBatch>, Error> {
+        let Some((mut rows, after_last)) = self.pop() else { return Ok(None) };
         let kept = self.selection.as_ref().filter(|it| it.has_filter).map(|_| {
             let last = rows.num_columns() - 1;
             rows.remove_column(last).as_boolean().clone()
         });
         let (indexes, mut cursors) = (indexes_of(&rows), StringBuilder::new());
-        let after_last = self.ready.front().map_or(u64::MAX, |next| indexes_of(next)[0]);
         for (row, &index) in indexes.iter().enumerate() {
-            let before = LogIndex(index - 1);
-            *cursor = if index < indexes.get(row + 1).copied().unwrap_or(after_last) {
-                self.identity.after(LogIndex(index))
-            } else {
-                let skip = if cursor.index == before { cursor.skip() + 1 } else { 1 };
-                self.identity.within(before, skip, self.rewritten_at)
-            };
+            self.pass(cursor, index, 1, indexes.get(row + 1).copied().unwrap_or(after_last));
             if kept.as_ref().is_none_or(|kept| kept.value(row)) {
                 write!(cursors, "{cursor}").expect("it writes to memory");
                 cursors.append_value("");
@@ -221,7 +241,7 @@ fn as_changes(
     let fields = table.fields().iter().map(|it| Field::clone(it).with_nullable(true));
     let rows = RecordBatch::try_new(Arc::new(Schema::new(Vec::from_iter(fields))), columns);
     let rows = rows.map_err(alluvium_rows::Error::from)?;
-    let kinds = StringArray::from_iter_values(std::iter::repeat_n(kind, rows.num_rows()));
+    let kinds = StringArray::new_repeated(kind, rows.num_rows());
     let rows = with_first(&rows, CHANGE_COLUMN, Arc::new(kinds), false)?;
     let indexes = UInt64Array::from_value(index.0, rows.num_rows());
     with_first(&rows, CHANGE_INDEX_COLUMN, Arc::new(indexes), false)
