@@ -8,7 +8,7 @@ import operator
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, TypeVar, cast
-from uuid import UUID
+from uuid import UUID, uuid4
 
 import pyarrow as pa
 from eventsourcing import persistence
@@ -53,6 +53,10 @@ def translating() -> Iterator[None]:
         yield
     except _errors.Error as error:
         raise next(to for own, to in ERRORS if isinstance(error, own))(str(error)) from error
+
+
+def refusal(table: str, fault: str) -> Exception:
+    return persistence.InfrastructureFactoryError(f"table {table!r} {fault}")
 
 
 class Recorder:
@@ -152,6 +156,24 @@ class SnapshotRecorder(AggregateRecorder):
     """Snapshots in an ordinary table, because their versions have gaps and come in any order."""
 
     TABLE_SETTINGS = ""
+
+    def clone_table(self, events_table: str) -> None:
+        """Creates the table as an empty clone of the events, so that an erasure covers both."""
+        with translating():
+            tables = self.lake.tables()
+            if self.events_table in tables or events_table not in tables:
+                return
+            # It gets its name once it is empty, so that no reader takes an event for a snapshot.
+            clone = quoted(f"{self.events_table}_{uuid4().hex[:8]}")
+            self.lake.sql(f"CREATE TABLE {clone} CLONE {quoted(events_table)}")
+            try:
+                self.lake.sql(f"TRUNCATE {clone}")
+                self.lake.sql(f"ALTER TABLE {clone} RENAME TO {quoted(self.events_table)}")
+            except _errors.Error:
+                self.lake.sql(f"DROP TABLE IF EXISTS {clone}")
+                # Another instance may have started at the same time.
+                if self.events_table not in self.lake.tables():
+                    raise
 
 
 class ApplicationRecorder(AggregateRecorder, persistence.ApplicationRecorder):
@@ -377,9 +399,29 @@ class Factory(persistence.InfrastructureFactory[TrackingRecorder]):
             tracking_table=f"{name or 'notification'}_tracking",
             has_text_ids=self._has_text_ids,
         )
+        events = exact(f"{name or 'stored'}_events")
         if strtobool(self.env.get("CREATE_TABLE") or "yes"):
+            if isinstance(recorder, SnapshotRecorder):
+                recorder.clone_table(events)
             recorder.create_table()
+        if isinstance(recorder, AggregateRecorder):
+            with translating():
+                self._check_tables(events, recorder.events_table)
         return recorder
+
+    def _check_tables(self, events: str, own: str) -> None:
+        """Refuses tables that have lost a property, as they do in a dump."""
+        if not {events, own} <= set(self.lake.tables()):
+            return
+        if own == events:
+            query = "SELECT count(*) FROM system.stream_tables WHERE dataset = $1"
+            if not self.lake.sql(query, [events]).scalar():
+                raise refusal(own, "is not a stream table; convert it or load its rows into one")
+            return
+        query = "SELECT count(*) FROM system.clones WHERE name = $1 AND source = $2"
+        if not self.lake.sql(query, [own, events]).scalar():
+            fault = f"is not a clone of {events!r}, so an erasure would miss its snapshots"
+            raise refusal(own, f"{fault}; drop it, and it is created again")
 
     def close(self) -> None:
         self.lake.close()

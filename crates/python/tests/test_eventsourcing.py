@@ -9,6 +9,7 @@ from uuid import uuid4
 
 import pytest
 from alluvium import eventsourcing as module
+from conftest import command
 from eventsourcing.application import Application
 from eventsourcing.domain import Aggregate
 from eventsourcing.persistence import InfrastructureFactoryError, IntegrityError, StoredEvent
@@ -181,6 +182,30 @@ def test_a_subscription_pages_then_follows_and_is_stopped_by_another_thread(monk
         with pytest.raises(TimeoutError):
             waiting.result(0.2)
     assert waiting.result() == []
+
+
+def test_the_erasure_of_an_aggregate_takes_its_snapshots(lake):
+    erased, kept = Aggregate(), Aggregate()
+    with Application() as app:
+        app.save(erased, kept)
+    with Application({"IS_SNAPSHOTTING_ENABLED": "y"}) as app:
+        assert sorted(lake.tables()) == ["application_events", "application_snapshots"]
+        assert lake.sql("SELECT count(*) FROM application_snapshots").scalar() == 0
+        app.take_snapshot(erased.id)
+        app.take_snapshot(kept.id)
+        # It finds the lake by the same variables.
+        done = command("erase", "application_events", "--key", str(erased.id))
+        assert done.returncode == 0, done.stderr
+        assert erased.id not in app.repository
+        left = lake.sql("SELECT originator_id FROM application_snapshots").to_list()
+        assert left == [{"originator_id": str(kept.id)}]
+
+
+@pytest.mark.parametrize(("table", "fault"), [("events", "stream table"), ("snapshots", "clone")])
+def test_a_table_from_a_dump_is_refused(lake, table, fault):
+    lake.sql(f"CREATE TABLE application_{table} (originator_id UUID)")
+    with pytest.raises(InfrastructureFactoryError, match=f"application_{table}' is not a {fault}"):
+        Application({"IS_SNAPSHOTTING_ENABLED": "y"})
 
 
 def test_a_directory_keeps_the_events(tmp_path, monkeypatch):
