@@ -19,7 +19,9 @@ pub(crate) fn is_brief(command: &Command) -> bool {
         Command::Transaction(transaction) => transaction,
         Command::Keyed(keyed) => match &keyed.write {
             RowWrite::Transaction(transaction) => transaction,
-            RowWrite::Events(_, heads) => return matches!(heads.runs, RunSource::Inline(_)),
+            RowWrite::Events(_, heads) | RowWrite::Requested { heads: Some(heads), .. } => {
+                return matches!(heads.runs, RunSource::Inline(_));
+            }
             _ => return true,
         },
         _ => return false,
@@ -28,7 +30,7 @@ pub(crate) fn is_brief(command: &Command) -> bool {
         Step::Stream(_, StreamChange::Append(heads)) => matches!(heads.runs, RunSource::Inline(_)),
         Step::Append(_) | Step::Upsert(_) | Step::Tombstone(_) | Step::Consumer(..) => true,
         Step::Unchanged { .. } | Step::AllUnchanged(_) | Step::NotErased { .. } => true,
-        Step::LockRows(_) | Step::Report(_) => true,
+        Step::LockRows(_) | Step::Report(_) | Step::Request(_) => true,
         _ => false,
     })
 }

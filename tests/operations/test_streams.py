@@ -388,8 +388,7 @@ def test_a_retry_with_its_sequence_number_appends_once(cluster, interface, versi
     for node in nodes:
         status, again = send(node, 1)
         assert (status, again.get("index")) == (200, first["index"]), again
-    # As with a volatile default, rows whose versions the server chooses are not compared.
-    assert send(nodes[1], 1, "another write")[0] == (400 if version else 200)
+    assert send(nodes[1], 1, "another write")[0] == 400
     # These attempts overlap, as after a timeout.
     results = in_parallel(lambda node: send(node, 2, "twice", None), nodes)
     assert [it[0] for it in results] == [200] * 3, results
@@ -496,17 +495,49 @@ def test_the_erasure_of_a_long_stream_takes_all_its_events_and_keeps_its_head(se
         "copy": 9_000,
     }
     assert node.cli("erase", "events", "--key", "canary-cart")["state"] == "complete"
-    assert select(db, "SELECT state FROM system.erasures") == [("complete",)] * 3
+    assert select(db, "SELECT state FROM system.erasures") == [("complete",)]
     assert holders(node, "canary-cart") == []
     kept = list(range(10, 10_001, 10))
     for table in ("events", "copy"):
         assert select(db, f"SELECT _position FROM {table} ORDER BY 1") == [(n,) for n in kept]
     changes = [(it["_change"], it["_position"]) for it in backlog(node, "stalled")[0]]
-    assert changes == [("insert", n) for n in kept] + [("erase", None)] * 3
+    assert changes == [("insert", n) for n in kept] + [("erase", None)]
     with refused("23505", "its head is at version 9000"):
         append(db, "canary-cart", 1)
     assert append(db, "canary-cart") == 9_001
     assert select(db, "SELECT max(_position) FROM events") == [(10_001,)]
+
+
+def test_the_longest_stream_is_one_erasure_and_a_longer_one_is_refused_whole(serve):
+    node = serve()
+    db = start(node)
+    fill(db, 2 * 131_072 + 1, "'cart' || n % 2", "NULL")
+    status, text = node.http("/catalog/datasets/by-name/events/erase", body={"keys": [["cart1"]]})
+    assert (status, "erase them in parts" in text) == (400, True), text
+    receipt = node.cli("erase", "events", "--key", "cart0")
+    assert (receipt["state"], receipt["keys"]) == ("complete", 131_072)
+    assert select(db, "SELECT cart, count(*) FROM events GROUP BY 1") == [("cart1", 131_073)]
+
+
+def test_a_copy_and_an_export_load_back_in_commit_order(serve, tmp_path):
+    node = serve()
+    db, warnings = start(node), []
+    db.add_notice_handler(lambda it: warnings.append(it.message_primary))
+    fill(db, 20, "'cart' || (20 - n) % 3", "NULL", "n::text")
+    node.cli("compact", "events")
+    events = checked_events(db)
+    with db.cursor().copy("COPY public.events (cart, version, body) TO STDOUT") as copy:
+        copied = b"".join(copy)
+    assert ["without their positions" in it for it in warnings] == [True]
+    node.cli("export", "events", str(tmp_path / "events.parquet"))
+
+    db.execute(f"DROP TABLE events; {CREATE}")
+    with db.cursor().copy("COPY events FROM STDIN") as copy:
+        copy.write(copied)
+    assert checked_events(db) == events
+    db.execute(f"DROP TABLE events; {CREATE}")
+    node.cli("load", "events", str(tmp_path / "events.parquet"))
+    assert checked_events(db) == events
 
 
 def test_the_erasure_of_a_stream_takes_its_rows_from_before_the_conversion(serve):
@@ -769,14 +800,18 @@ def test_a_lagging_consumer_raises_an_alarm_and_holds_history_only_for_its_hold(
     # The retention alone would expire this event a second from now.
     db.execute("ALTER CONSUMER slow SET (hold = '1 hour')")
     db.execute("ALTER TABLE events SET (retention = '1 second', seal_after = '1 second')")
+    # While this one reads, the node keeps the event in memory beyond its expiry.
+    follower = messages(node, "slow")
+    next(follower)
     append(db, "a")
     wait_for(lambda: lag()[1] > 5)
     assert [it["version"] for it in backlog(node, "slow")[0]] == [3]
     db.execute("ALTER CONSUMER slow SET (hold = '1 second')")
     wait_for(lambda: lag()[2])
     assert node.alarms() == alarm
-    status, text = node.http("/consumers/slow/changes")
-    assert json.loads(text)["kind"] == "OUT_OF_RANGE", text
+    with pytest.raises(AssertionError, match='"kind":"OUT_OF_RANGE"'):
+        backlog(node, "slow")
+    follower.close()
     db.execute("DROP CONSUMER slow")
     db.execute("CREATE CONSUMER slow FOR events WITH (snapshot = 'on')")
     assert [it["_position"] for it in backlog(node, "slow")[0]] == [None, 1, 2, 3]

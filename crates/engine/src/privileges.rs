@@ -133,6 +133,7 @@ impl Identity {
             Step::Unchanged { .. }
             | Step::AllUnchanged(_)
             | Step::NotErased { .. }
+            | Step::Request(_)
             | Step::Report(_) => Ok(()),
             Step::Define(Definition::EnforceKeysByDefault(_) | Definition::SetDialect(_)) => {
                 self.check_role(Role::Admin)

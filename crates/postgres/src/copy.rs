@@ -4,7 +4,8 @@
 
 use std::sync::Arc;
 
-use alluvium_engine::{Appender, Copy, CopyFormat, CopyRows, Intake, Statement};
+use alluvium_engine::{Appender, Copy, CopyFormat, CopyRows, CopyTable, Intake, Statement};
+use alluvium_types::POSITION_COLUMN;
 use arrow::array::{ArrayRef, RecordBatch, StringBuilder};
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::BytesMut;
@@ -23,6 +24,9 @@ pub(crate) mod fuzz;
 mod text;
 
 use text::{Cells, forced, write_row};
+
+const WITHOUT_POSITIONS: &str = "the rows are copied in the order of \"_position\", but without their \
+                                 positions and the heads of their streams; a backup has both";
 
 /// The number of rows that are converted to one record batch.
 const BATCH_ROWS: usize = 8_192;
@@ -110,10 +114,32 @@ impl Session {
         let format = copy.format.as_ref();
         let copied = match &copy.rows {
             CopyRows::FromQuery(query) => self.copy_out(&query.into(), format).await?,
-            CopyRows::FromTable(table) => self.copy_out(&table.select().into(), format).await?,
+            CopyRows::FromTable(table) => {
+                let query = Box::pin(self.rows_of(table)).await?;
+                self.copy_out(&query, format).await?
+            }
             CopyRows::Into(table) => self.copy_in(&table.insert().into(), format).await?,
         };
         Ok(Outcome::Done(format!("COPY {copied}")))
+    }
+
+    /// Returns the query for a table's rows. Events are in commit order, so that they load back.
+    async fn rows_of(&mut self, table: &CopyTable) -> Result<Statement, Stop> {
+        match self.described(&table.with_columns([POSITION_COLUMN]).select().into()).await {
+            // It lacks the column, or the query reports what is wrong with the table's name.
+            Err(Stop::Failed(failure)) if failure.is_of_class("42") => {
+                return Ok(table.select().into());
+            }
+            described => described?,
+        };
+        let all = self.described(&table.with_columns([]).select().into()).await?.columns;
+        if all.is_some_and(|it| it.column_with_name(POSITION_COLUMN).is_some()) {
+            return Ok(table.select().into());
+        }
+        if !table.has_column(POSITION_COLUMN) {
+            self.warn(state::WARNING, WITHOUT_POSITIONS).await?;
+        }
+        Ok(table.select_by(POSITION_COLUMN).into())
     }
 
     async fn copy_out(

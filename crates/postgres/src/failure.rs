@@ -55,6 +55,11 @@ impl Failure {
         Self(Box::new(told))
     }
 
+    /// Returns whether its SQLSTATE begins with two characters.
+    pub(crate) fn is_of_class(&self, class: &str) -> bool {
+        self.0.code.starts_with(class)
+    }
+
     /// Sets the severity to `FATAL`, for the last message before the connection closes.
     pub(crate) fn fatal(mut self) -> Self {
         "FATAL".clone_into(&mut self.0.severity);

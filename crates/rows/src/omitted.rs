@@ -23,10 +23,16 @@ pub fn mask_name(column: &str) -> String {
     format!("{MASK_PREFIX}{column}")
 }
 
+/// Returns whether a column has the name of a mask.
+#[must_use]
+pub fn is_mask(name: &str) -> bool {
+    name.starts_with(MASK_PREFIX)
+}
+
 /// Returns whether a batch may have a mask.
 #[must_use]
 pub fn has_masks(rows: &RecordBatch) -> bool {
-    rows.schema_ref().fields().iter().any(|it| it.name().starts_with(MASK_PREFIX))
+    rows.schema_ref().fields().iter().any(|it| is_mask(it.name()))
 }
 
 /// Takes the masks out of a batch. A malformed one stays, and is refused as an unknown column.

@@ -92,9 +92,17 @@ pub struct EntryRef<'a> {
 /// Returns the hash that tells a retry from the reuse of a sequence number.
 #[must_use]
 pub fn payload_hash(command: &Command, body: &[u8]) -> u128 {
+    if let Command::Keyed(KeyedWrite { write: RowWrite::Requested { hash, .. }, .. }) = command {
+        return *hash;
+    }
     if let Command::Keyed(keyed) = command {
         // A retry reads at another index, or reaches a node that does not declare keys yet.
         return payload_hash(&keyed.write.command(), body);
+    }
+    if let Command::Transaction(transaction) = command
+        && let Some(hash) = transaction::request_hash(transaction)
+    {
+        return hash;
     }
     if let Command::Tombstone(Tombstone { dataset, predicate: Some(text), .. }) = command {
         return predicate_hash(*dataset, text);
@@ -183,6 +191,8 @@ pub fn apply(view: &dyn View, entry: &EntryRef<'_>) -> Result<Applied, ViewError
             let has_unrecorded = catalog::format(view)? == codec::IDENTITY_FORMAT;
             let index = if has_unrecorded { draft.index } else { LogIndex(0) };
             draft.put_small(Table::RecordedSince, Key::empty(), &index);
+            let index = draft.index;
+            draft.put_small(Table::RecordedSince, Key::requests_since(), &index);
         }
     }
     if let Err(rejection) = check_actor(entry.envelope) {

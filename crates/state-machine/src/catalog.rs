@@ -100,6 +100,7 @@ pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use results::session_result;
 pub use schema_history::{
     ComputedColumn, SchemaEntry, SchemaHistory, computed_columns, encode_alike, recorded_since,
+    requests_since,
 };
 pub use search::{
     active_profile, all_indexes, index_named, index_schema, indexes, profile_options, profiles,

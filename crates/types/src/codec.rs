@@ -326,10 +326,7 @@ fn version_of_parts(command: &Command) -> u16 {
         Command::Catalog(change) => version_of_catalog(change),
         Command::Erasure(change) => change.format(),
         Command::Keep(Keep { change: KeepChange::Detach, .. }) => CLONE_FORMAT,
-        Command::Keyed(crate::KeyedWrite {
-            write: crate::RowWrite::TombstoneOfKey { .. } | crate::RowWrite::Events(..),
-            ..
-        }) => DEPENDENCY_FORMAT,
+        Command::Keyed(keyed) if keyed.write.needs_dependency_format() => DEPENDENCY_FORMAT,
         Command::Keyed(keyed) => version_of(&keyed.write.command()).max(KEYED_FORMAT),
         Command::Transaction(transaction) => {
             transaction.steps.iter().map(version_of_step).fold(3, u16::max)
@@ -377,6 +374,7 @@ fn version_of_step(step: &Step) -> u16 {
             ..
         })
         | Step::Stream(..)
+        | Step::Request(_)
         | Step::Consumer(..) => DEPENDENCY_FORMAT,
         Step::Define(Definition::Sequence(_, change)) => change.format(),
         Step::Define(definition)

@@ -79,8 +79,10 @@ pub const CONSUMERS_MAX: usize = 1_024;
 pub const CONSUMER_TABLES_MAX: usize = 64;
 /// The longest hold of a consumer: ten years of twelve months of 31 days.
 pub const CONSUMER_HOLD_MS_MAX: u64 = 10 * 12 * 31 * 24 * 60 * 60 * 1_000;
-/// Keys of one erasure.
+/// Keys of one erasure below cluster format 15.
 pub const ERASURE_KEYS_MAX: u32 = 4_096;
+/// Keys of one erasure from that format on.
+pub const TARGETED_ERASURE_KEYS_MAX: u32 = 131_072;
 /// Log indexes whose rows one rewrite of a seal removes.
 pub const REWRITE_INDEXES_MAX: usize = 4_096;
 /// Tags of a cluster.

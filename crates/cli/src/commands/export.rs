@@ -9,6 +9,7 @@ use alluvium_engine::is_change;
 use alluvium_export::{Destination, Existing, Export, Format};
 use alluvium_rows::text::Formulas;
 use alluvium_server::limits::DEADLINE_MAX;
+use alluvium_types::POSITION_COLUMN;
 use futures::StreamExt as _;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -44,6 +45,10 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
     let at = ReadPoint { as_of: arguments.as_of.as_of, is_local: false };
     let progress = Exporting::start();
     let written = async {
+        let query = match (&arguments.sql, &arguments.first) {
+            (None, Some(table)) => in_order(query, &table.to_string_lossy(), &backend, at).await?,
+            _ => query,
+        };
         let mut staging = None;
         if let Some(remote) = &remote {
             remote.check(format, existing).await?;
@@ -75,6 +80,31 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
         print_record(settings.output, &record)
     });
     super::close(backend, printed).await
+}
+
+/// Sorts the rows of a table with positions by them, so that its events load back.
+async fn in_order(
+    query: String,
+    table: &str,
+    backend: &Backend,
+    at: ReadPoint,
+) -> Result<String, Failure> {
+    let columns = match backend.dataset(table, at.as_of).await {
+        Ok(found) => found.columns,
+        Err(failure) if failure.kind == "UNAVAILABLE" => return Err(failure),
+        // It may be a view or a system table. The query reports anything else.
+        Err(_) => return Ok(query),
+    };
+    if columns.iter().all(|it| it.name != POSITION_COLUMN) {
+        return Ok(query);
+    }
+    let listed = backend.sql(&format!("{query} LIMIT 0"), at).await?.schema;
+    if listed.column_with_name(POSITION_COLUMN).is_some() {
+        return Ok(query);
+    }
+    note("the rows are exported by position, but without their positions and their streams' heads");
+    note("to include the positions: --sql 'SELECT *, _position FROM .. ORDER BY _position'");
+    Ok(format!("{query} ORDER BY {POSITION_COLUMN}"))
 }
 
 /// Writes the result of a query to its end, or leaves nothing when it fails or is interrupted.

@@ -61,7 +61,7 @@ mod slow {
 
     #[test]
     fn streams() {
-        pytest(&["test_streams.py", "-k", "not quick"]);
+        pytest(&["test_streams.py", "test_reused_numbers.py", "-k", "not quick"]);
     }
 
     #[test]

@@ -93,18 +93,11 @@ impl Eraser {
         if let Some(first) = self.proposer.replay(caller, Operation::Erase).await? {
             return self.receipt(first.index).await;
         }
-        let mut parts = self.with_streams(name, keys).await?;
-        let (last, mut caller) = (parts.pop().expect("there is at least one"), caller.clone());
-        for part in parts {
-            // A retry erases these again, so only the last one needs the sequence number.
-            self.begin_part(&Caller { session: None, ..caller.clone() }, name, &part).await?;
-            caller.expected_index = None;
-        }
-        let id = self.begin_part(&caller, name, &last).await?;
+        let id = self.propose_begin(caller, name, &self.with_streams(name, keys).await?).await?;
         self.receipt(id).await.map_err(Error::after_an_entry)
     }
 
-    async fn begin_part(
+    async fn propose_begin(
         &self,
         caller: &Caller,
         name: &str,
@@ -134,23 +127,7 @@ impl Eraser {
         keys: TombstoneKeys,
     ) -> Result<Vec<ErasedTable>, Error> {
         self.proposer.who.check_role(Role::Admin)?;
-        let mut all: Vec<ErasedTable> = Vec::new();
-        for part in self.with_streams(name, keys).await? {
-            let found = self.preview_part(name, &part).await?;
-            let is_first = all.is_empty();
-            for (sum, own) in all.iter_mut().zip(&found) {
-                (sum.rows, sum.versions) = (sum.rows + own.rows, sum.versions + own.versions);
-            }
-            all.extend(found.into_iter().filter(|_| is_first));
-        }
-        Ok(all)
-    }
-
-    async fn preview_part(
-        &self,
-        name: &str,
-        keys: &TombstoneKeys,
-    ) -> Result<Vec<ErasedTable>, Error> {
+        let keys = &self.with_streams(name, keys).await?;
         let count = || async {
             let _lease = self.inventory.leases.take(self.cx.applied());
             let (plan, mut found) = (Box::pin(self.plan(name, keys)).await?, Vec::new());

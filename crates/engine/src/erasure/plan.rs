@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alluvium_materialize::row_indexes;
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::catalog::{self, ErasedKeys, ErasureScope};
+use alluvium_types::limits::ERASURE_KEYS_MAX;
 use alluvium_types::{Command, ErasureChange, ErasureTarget, LogIndex};
 use arrow::array::RecordBatch;
 
@@ -141,7 +142,7 @@ impl Eraser {
     ) -> Result<ErasureChange, Error> {
         let (dataset, salt) = (named.record.dataset, random_bytes());
         let newest = ErasureChange::BeginWithTargets { dataset, salt, seen, targets, unreached };
-        if self.proposer.can_record_dependencies().await? {
+        if self.proposer.can_record_dependencies().await? || ERASURE_KEYS_MAX < request.keys.len() {
             return Ok(newest);
         }
         for table in tables {

@@ -3,7 +3,7 @@
 use alluvium_rows::cast::cast;
 use alluvium_rows::{Error as RowsError, KeyEncoder, to_arrow};
 use alluvium_state_machine::catalog::encode_alike;
-use alluvium_types::limits::ERASURE_KEYS_MAX;
+use alluvium_types::limits::TARGETED_ERASURE_KEYS_MAX;
 use alluvium_types::{KeyBlock, Rejection, Schema};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -47,8 +47,8 @@ impl Request {
         })?;
         let keys = match blocks.as_slice() {
             [] => return Err(refusal("it names no key")),
-            [block] if block.len() <= ERASURE_KEYS_MAX => block.clone(),
-            _ => return Err(refusal("an erasure can have at most 4,096 keys")),
+            [block] if block.len() <= TARGETED_ERASURE_KEYS_MAX => block.clone(),
+            _ => return Err(too_many_keys()),
         };
         let mut fields = encoder.columns().to_vec();
         fields.iter_mut().for_each(|field| field.nullable = true);
@@ -119,6 +119,13 @@ impl Request {
         }
         Ok(rows)
     }
+}
+
+pub(super) fn too_many_keys() -> Error {
+    refusal(
+        "an erasure can have at most 131,072 keys or events, and at most 3.8 MiB of keys (about \
+         75,000 with a UUID); erase them in parts, by their full keys",
+    )
 }
 
 /// Returns the key columns of `keyed`, in key order.

@@ -6,11 +6,12 @@ use alluvium_materialize::KeyBounds;
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::catalog;
 use alluvium_types::Schema;
-use alluvium_types::limits::ERASURE_KEYS_MAX;
+use alluvium_types::limits::TARGETED_ERASURE_KEYS_MAX;
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 
+use super::request::too_many_keys;
 use super::stored_rows::Source;
 use super::{Eraser, scope, until_stable};
 use crate::error::Error;
@@ -18,27 +19,24 @@ use crate::log::targets::Target;
 use crate::tables::keys;
 use crate::tables::types::TombstoneKeys;
 
-/// The most events that one request erases. Each erasure takes 4,096 of them.
-const EVENTS_MAX: u64 = 1 << 20;
-
 impl Eraser {
-    /// Returns the keys of one or more erasures. In a stream table, a key without its version
-    /// stands for all versions that the stream has ever had, and all that are stored under its name.
+    /// Returns the full keys of an erasure. In a stream table, a key without its version stands for
+    /// all versions that the stream has ever had, and all that are stored under its name.
     pub(super) async fn with_streams(
         &self,
         name: &str,
         keys: TombstoneKeys,
-    ) -> Result<Vec<TombstoneKeys>, Error> {
-        let TombstoneKeys::Texts(texts) = &keys else { return Ok(vec![keys]) };
+    ) -> Result<TombstoneKeys, Error> {
+        let TombstoneKeys::Texts(texts) = &keys else { return Ok(keys) };
         // The plan finds a dropped table, and reports a missing one.
-        let Ok(table) = self.proposer.target(name).await else { return Ok(vec![keys]) };
+        let Ok(table) = self.proposer.target(name).await else { return Ok(keys) };
         let mut prefix = table.schema.clone();
         prefix.key_columns.pop();
         let is_stream =
             |key: &Vec<String>| !key.is_empty() && key.len() == prefix.key_columns.len();
         let rules = catalog::stream_rules(self.cx.view(), table.record.dataset, &table.schema)?;
         let Some(rules) = rules.filter(|_| texts.iter().any(is_stream)) else {
-            return Ok(vec![keys]);
+            return Ok(keys);
         };
         let (streams, mut all): (Vec<_>, Vec<_>) = texts.iter().cloned().partition(is_stream);
         let stored = Box::pin(until_stable(|| self.stored_versions(&table, &streams))).await?;
@@ -49,16 +47,13 @@ impl Eraser {
             let (first, last) = head.map_or((1, 1), |it| (it.first, it.last));
             versions.retain(|it| !it.parse().is_ok_and(|it| (first..=last).contains(&it)));
             let others = (all.len() + versions.len() + 1) as u64;
-            let value = others.saturating_add(last.abs_diff(first));
-            if EVENTS_MAX < value {
-                let what = "erasure (in events)";
-                return Err(Error::TooLarge { what, value, limit: EVENTS_MAX });
+            if u64::from(TARGETED_ERASURE_KEYS_MAX) < others.saturating_add(last.abs_diff(first)) {
+                return Err(too_many_keys());
             }
             let versions = (first..=last).map(|it| it.to_string()).chain(versions);
             all.extend(versions.map(|it| [&stream[..], &[it]].concat()));
         }
-        let parts = all.chunks(ERASURE_KEYS_MAX as usize);
-        Ok(parts.map(|it| TombstoneKeys::Texts(it.to_vec())).collect())
+        Ok(TombstoneKeys::Texts(all))
     }
 
     /// Returns the versions of each stream in all rows that an erasure covers. A head does not know

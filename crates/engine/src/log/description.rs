@@ -100,6 +100,7 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
         | Step::AllUnchanged(_)
         | Step::Define(_)
         | Step::Consumer(..)
+        | Step::Request(_)
         | Step::Report(_) => None,
         Step::Create(register) | Step::CreateWith(RegisterWith { register, .. }) => {
             Some(register.name.to_string())
@@ -383,6 +384,7 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
             format!("remove {} files of {}", files.len(), name_of(*dataset))
         }
         Step::CopyOnWrite(dataset) => format!("copy on write in {}", name_of(*dataset)),
+        Step::Request(_) => "record the hash of the request".to_owned(),
         Step::Report(rows) => format!("report {rows} rows"),
     };
     steps.iter().map(step).collect::<Vec<_>>().join(", ")

@@ -6,11 +6,27 @@
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::ResultRecord;
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{LogIndex, Outcome, Rejection, Response, SessionRef};
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::proposer::Proposer;
+
+/// The high 32 bits of every [`RequestHash`], which distinguish it from the hash of an entry.
+const MARK: u128 = 0x7265_7175;
+const MARK_SHIFT: u32 = 96;
+
+/// What a session records of a request whose attempts have different entries, because the server
+/// chooses or computes values. It tells a retry from the reuse of a sequence number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RequestHash(pub(crate) u128);
+
+impl RequestHash {
+    pub(crate) fn new(hash: u128) -> Self {
+        Self((MARK << MARK_SHIFT) | (hash >> (u128::BITS - MARK_SHIFT)))
+    }
+}
 
 /// What a request does, which determines the outcomes that its first attempt can have had.
 #[derive(Debug, Clone, Copy)]
@@ -119,6 +135,53 @@ impl Proposer {
     /// result is final, even if it is a rejection.
     pub(crate) fn is_recorded(&self, caller: &Caller) -> Result<bool, Error> {
         Ok(self.recorded_local(caller)?.is_some())
+    }
+
+    /// Returns whether that result is of a request with a [`RequestHash`].
+    pub(crate) fn has_recorded_request(&self, caller: &Caller) -> Result<bool, Error> {
+        Ok(self.recorded_local(caller)?.is_some_and(|it| it.payload_hash >> MARK_SHIFT == MARK))
+    }
+
+    /// Returns whether that result is of an entry or a request with a hash.
+    pub(crate) fn has_recorded(&self, caller: &Caller, hash: u128) -> Result<bool, Error> {
+        Ok(self.recorded_local(caller)?.is_some_and(|it| it.payload_hash == hash))
+    }
+
+    /// Returns that result if it is of a request, and no rejection.
+    pub(crate) fn recorded_request(
+        &self,
+        caller: &Caller,
+        request: RequestHash,
+    ) -> Result<Option<Written>, Error> {
+        let first = self.recorded_local(caller)?.filter(|it| it.payload_hash == request.0);
+        Ok(first.filter(|it| Operation::AddRows.yields(it)).map(|it| written(it.response)))
+    }
+
+    /// Returns whether a write can have its session record a [`RequestHash`].
+    pub(crate) fn can_record_request(&self, caller: &Caller) -> Result<bool, Error> {
+        Ok(caller.session.is_some() && DEPENDENCY_FORMAT <= self.cluster_format()?)
+    }
+
+    /// Fails if that result is of another request. One from before format 15 cannot be compared.
+    pub(crate) fn check_request(&self, caller: &Caller, own: RequestHash) -> Result<(), Error> {
+        let Some(first) = self.recorded_local(caller)? else { return Ok(()) };
+        let is_earlier = first.response.index <= catalog::requests_since(self.cx.view())?;
+        match is_earlier || first.payload_hash == own.0 {
+            true => Ok(()),
+            false => Err(sequence_conflict(caller)),
+        }
+    }
+
+    /// As [`Self::replay`], for a request that has a hash if its attempts differ.
+    pub(crate) async fn replay_request(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        request: Option<RequestHash>,
+    ) -> Result<Option<Written>, Error> {
+        let Some(first) = self.recorded(caller).await? else { return Ok(None) };
+        request.into_iter().try_for_each(|it| self.check_request(caller, it))?;
+        Ok(Some(written(self.accept(caller, operation, first)?)))
     }
 
     /// Returns the index of that result.

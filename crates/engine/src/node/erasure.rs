@@ -34,8 +34,8 @@ impl Node {
         }
     }
 
-    /// Deletes the rows of up to 4,096 keys, and begins to erase them from all history and all files
-    /// of the table and its relatives. That cannot be undone or cancelled. It goes on in the
+    /// Deletes the rows of up to 131,072 keys, and begins to erase them from all history and
+    /// files of the table and its relatives. That cannot be undone or cancelled. It goes on in the
     /// background, also after a restart; poll [`Node::erasure`] for its receipt.
     ///
     /// # Errors

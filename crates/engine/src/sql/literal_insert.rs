@@ -36,7 +36,7 @@ impl SqlExecutor {
             let mut slices = intake.complete(&self.tables, batch?);
             while let Some(rows) = slices.next().await.transpose()? {
                 count += rows.num_rows();
-                appender.push(rows).await?;
+                appender.push_completed(rows, |it| new.columns.iter().any(|own| own == it)).await?;
             }
         }
         match count {

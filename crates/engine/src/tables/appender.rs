@@ -8,7 +8,7 @@ use alluvium_rows::{omitted, slice_bytes};
 use alluvium_state_machine::catalog;
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::limits::BODY_BYTES_MAX;
-use alluvium_types::{LogIndex, Rejection, Schema};
+use alluvium_types::{DatasetKey, LogIndex, Rejection, Schema};
 use arrow::buffer::BooleanBuffer;
 use arrow::record_batch::RecordBatch;
 use futures::stream::{self, BoxStream};
@@ -16,7 +16,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
-use crate::log::replay::{Operation, sequence_conflict};
+use crate::log::replay::{Operation, RequestHash, sequence_conflict};
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 use crate::tables::defaults::COMPUTED_BYTES_MAX;
@@ -30,6 +30,7 @@ use crate::tables::write::table_write::TableWrite;
 
 mod events;
 pub(crate) mod loader;
+mod request;
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
 const PART_BYTES: u64 = BODY_BYTES_MAX as u64 / 2;
@@ -59,6 +60,8 @@ pub struct Appender {
     varying: Option<Box<Pending>>,
     /// Set for a stream table.
     events: Option<Box<events::Events>>,
+    /// Set if it has a sequence number, and the server may choose values of the table.
+    request: Option<request::RequestHasher>,
 }
 
 impl Appender {
@@ -103,7 +106,16 @@ impl Appender {
     /// # Errors
     /// If the rows do not match the table's schema; the appender must then be dropped.
     pub async fn push(&mut self, batch: RecordBatch) -> Result<(), Error> {
-        match self.take(batch).await {
+        self.push_completed(batch, |_| true).await
+    }
+
+    /// As [`Self::push`], for rows of which the client has sent only some columns.
+    pub(crate) async fn push_completed(
+        &mut self,
+        batch: RecordBatch,
+        is_given: impl Fn(&str) -> bool,
+    ) -> Result<(), Error> {
+        match self.take(batch, is_given).await {
             Err(error) => self.confirm_schema().await.and(Err(error)),
             taken => taken,
         }
@@ -148,8 +160,29 @@ impl Appender {
         self.varying.is_some() && self.table.as_ref().is_some_and(|table| table.upload.is_replay)
     }
 
-    async fn take(&mut self, batch: RecordBatch) -> Result<(), Error> {
-        self.target().await?;
+    /// Returns whether the server may choose values of the table, which must have been found.
+    fn may_vary(&mut self, table: DatasetKey) -> Result<bool, Error> {
+        // The first attempt may have used a default that the table no longer has.
+        if self.table.as_ref().is_some_and(|it| it.upload.is_replay)
+            && self.tables.proposer.has_recorded_request(&self.caller)?
+        {
+            self.vary();
+        }
+        Ok(self.varying.is_some()
+            || self.events.is_some()
+            || !catalog::defaults(self.tables.cx.view(), table)?.is_empty())
+    }
+
+    async fn take(
+        &mut self,
+        batch: RecordBatch,
+        is_given: impl Fn(&str) -> bool,
+    ) -> Result<(), Error> {
+        let dataset = self.target().await?.record.dataset;
+        if self.caller.session.is_some() && self.may_vary(dataset)? {
+            let new = request::RequestHasher::new(dataset, self.upsert);
+            self.request.get_or_insert(new).add(&batch, is_given);
+        }
         let mut slices = self.complete(batch)?;
         while let Some(rows) = slices.try_next().await? {
             self.take_complete(rows).await?;
@@ -226,7 +259,7 @@ impl Appender {
 
     async fn commit(mut self, may_be_combined: bool) -> Result<Written, Error> {
         self.target().await?;
-        let (count, is_varying) = (self.rows() as u64, self.varying.is_some());
+        let (count, request) = (self.rows() as u64, self.request_hash());
         let (tables, caller) = (self.tables.clone(), self.caller.clone());
         let committed = match self.is_repeat() {
             true => Err(sequence_conflict(&caller)),
@@ -234,11 +267,22 @@ impl Appender {
             false => self.commit_rows(&mut ReadSet::default(), may_be_combined).await,
         };
         match committed {
-            Err(error @ Error::Rejected(Rejection::SequenceConflict { .. })) if is_varying => {
-                tables.proposer.replay(&caller, Operation::AddRows).await?.ok_or(error)
+            Err(error @ Error::Rejected(Rejection::SequenceConflict { .. }))
+                if request.is_some() =>
+            {
+                tables
+                    .proposer
+                    .replay_request(&caller, Operation::AddRows, request)
+                    .await?
+                    .ok_or(error)
             }
             committed => Ok(Written { index: committed?, count }),
         }
+    }
+
+    /// Returns the hash of what the client has sent, if another attempt may have other rows.
+    fn request_hash(&self) -> Option<RequestHash> {
+        self.varying.as_ref().and(self.request).map(request::RequestHasher::finish)
     }
 
     async fn commit_rows(
@@ -251,7 +295,8 @@ impl Appender {
             Box::pin(self.upsert_first_row()).await?;
         }
         let mut activity = Activity::named("(an append)");
-        let mut write = WriteSet { may_be_combined, ..self.take_table()?.into() };
+        let request = self.request_hash();
+        let mut write = WriteSet { may_be_combined, request, ..self.take_table()?.into() };
         reads.add_expected(&self.caller, write.tables[0].dataset());
         let committed = match count {
             _ if self.upsert && write.tables[0].target.schema.key_columns.is_empty() => {
@@ -375,6 +420,7 @@ impl Tables {
             keeps_keys: false,
             varying: None,
             events: None,
+            request: None,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use alluvium_rows::KeyEncoder;
 use alluvium_types::limits::WRITTEN_KEYS_MAX;
-use alluvium_types::{Command, DatasetKey, KeySet, KeyedWrite, LogIndex, RowWrite, Schema};
+use alluvium_types::{Command, DatasetKey, KeySet, KeyedWrite, LogIndex, Schema};
 use arrow::record_batch::RecordBatch;
 
 use crate::error::Error;
@@ -21,7 +21,7 @@ impl Tables {
         });
         let is_needed = !keyed.unchanged.is_empty()
             || !keyed.shares.is_empty()
-            || matches!(keyed.write, RowWrite::TombstoneOfKey { .. } | RowWrite::Events(..));
+            || keyed.write.needs_dependency_format();
         match is_needed || (!keyed.written.is_empty() && self.proposer.can_write_by_key()?) {
             true => Ok(Command::Keyed(keyed)),
             false => Ok(keyed.write.command()),

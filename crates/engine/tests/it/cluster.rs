@@ -2,6 +2,7 @@
 
 mod damage;
 mod digest_check;
+mod enforced_keys;
 mod files;
 mod health;
 mod later;

@@ -10,7 +10,7 @@ use alluvium_engine::{
 };
 use alluvium_stdx::{Clock, Prng, durable};
 use alluvium_storage::{Bucket, BucketKind, DurableLocal, FaultRates, FaultStore};
-use alluvium_types::{ErrorKind, LogIndex, Sequence};
+use alluvium_types::{ErrorKind, LogIndex, Rejection, Sequence};
 use alluvium_wal::Storage;
 use alluvium_wal::sim::SimDisk;
 use arrow::array::{AsArray as _, Int64Array, RecordBatch, StringArray};
@@ -51,6 +51,24 @@ async fn count(node: &Node) -> i64 {
     let answer = node.sql(text, SqlOptions::default()).await.expect("plans");
     let answer = answer.collect().await.expect("answers");
     answer[0].column(0).as_primitive::<Int64Type>().value(0)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retry_with_volatile_defaults_is_compared_by_its_values_and_not_its_batches() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = Node::open(config(root.path())).await.expect("opens");
+    let create = "CREATE TABLE t (key TEXT, value BIGINT, at TIMESTAMPTZ DEFAULT now())";
+    node.execute(&Caller::named("test"), create).await.expect("creates");
+    let caller = numbered(&node).await;
+    let append = |batches| node.append(&caller, "t", batches);
+    let first = append(vec![batch(&[("a", 1), ("b", 2)])]).await.expect("fits");
+    assert_eq!(append(vec![batch(&[("a", 1)]), batch(&[("b", 2)])]).await.expect("repeats"), first);
+    for other in [&[("a", 2), ("b", 1)][..], &[("b", 2), ("a", 1)], &[("a", 1)]] {
+        let error = append(vec![batch(other)]).await.expect_err("other rows");
+        assert!(matches!(error, Error::Rejected(Rejection::SequenceConflict { .. })), "{error}");
+    }
+    assert_eq!(count(&node).await, 2);
+    node.shutdown().await.expect("stops");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1718,7 +1718,7 @@ pub struct EraseRequest {
     pub caller: ::core::option::Option<Caller>,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// At most 4,096 keys, as strings or as an Arrow IPC stream with exactly the key columns.
+    /// At most 131,072 keys, as strings or as an Arrow IPC stream with exactly the key columns.
     #[prost(message, repeated, tag = "3")]
     pub keys: ::prost::alloc::vec::Vec<TextKey>,
     #[prost(bytes = "bytes", tag = "4")]

@@ -16,7 +16,7 @@ use crate::calls::invalid;
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Erase {
-    /// At most 4,096 keys. Each has one value per key column, in key order.
+    /// At most 131,072 keys. Each has one value per key column, in key order.
     keys: Vec<Vec<KeyValue>>,
 }
 

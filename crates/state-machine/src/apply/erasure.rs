@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_types::limits::ERASURE_KEYS_MAX;
+use alluvium_types::limits::{ERASURE_KEYS_MAX, TARGETED_ERASURE_KEYS_MAX};
 use alluvium_types::{
     CatalogFault, DatasetKey, ErasureChange, ErasureTarget, KeyBlock, KeyBlockBuilder, LogIndex,
     NodeId, Outcome, Rejection, Schema,
@@ -112,8 +112,14 @@ fn begin(
     let (id, named) = (draft.index, draft.stored_dataset(dataset)?);
     tombstone::check_keyed(draft, &named)?;
     let keys = upload::parse_keys(draft, body.clone())?;
-    if ERASURE_KEYS_MAX < keys.len() {
-        return Err(draft.illegal("an erasure can have at most 4,096 keys"));
+    let (keys_max, fault) = match coverage {
+        Coverage::Rule(_) => (ERASURE_KEYS_MAX, "an erasure can have at most 4,096 keys"),
+        Coverage::Targets(..) => {
+            (TARGETED_ERASURE_KEYS_MAX, "an erasure can have at most 131,072 keys")
+        }
+    };
+    if keys_max < keys.len() {
+        return Err(draft.illegal(fault));
     }
     let key = catalog::schema(draft.view(), dataset, named.schema_version, LogIndex::MAX)?;
     let root = catalog::root_of(draft.view(), dataset)?;

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_types::{KeySet, KeyedWrite, Outcome, Rejection, RowWrite, StreamChange, limits};
+use alluvium_types::{
+    Append, KeySet, KeyedWrite, Outcome, Rejection, RowWrite, StreamChange, Upsert, limits,
+};
 
 use super::draft::{Draft, Stop};
 use super::{EntryRef, append, session, streams, tombstone, transaction, upsert};
@@ -34,6 +36,16 @@ pub(super) fn apply(
         RowWrite::Events(write, heads) => {
             streams::apply(draft, write.dataset, &StreamChange::Append(heads.clone()))?;
             append::apply(draft, write, body)
+        }
+        RowWrite::Requested { rows, is_upsert, heads, .. } => {
+            let &Append { dataset, schema_version, source } = rows;
+            if let Some(heads) = heads {
+                streams::apply(draft, dataset, &StreamChange::Append(heads.clone()))?;
+            }
+            match is_upsert {
+                true => upsert::apply(draft, &Upsert { dataset, schema_version, source }, body),
+                false => append::apply(draft, rows, body),
+            }
         }
         RowWrite::Upsert(write) => upsert::apply(draft, write, body),
         RowWrite::Tombstone(write) => tombstone::apply(draft, write, body),
@@ -66,6 +78,7 @@ fn answer_shares(
         RowWrite::Upsert(_) if is_valid => |rows| Outcome::Upserted { rows },
         RowWrite::Append(_)
         | RowWrite::Events(..)
+        | RowWrite::Requested { .. }
         | RowWrite::Upsert(_)
         | RowWrite::Tombstone(_)
         | RowWrite::TombstoneOfKey { .. }

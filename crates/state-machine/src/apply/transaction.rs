@@ -80,7 +80,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
             Step::LockRows(locks) => super::locks::rows(draft, locks),
             Step::Stream(dataset, change) => super::streams::apply(draft, *dataset, change),
             Step::Consumer(name, change) => super::consumers::apply(draft, name, change),
-            Step::Report(_) => Ok(()),
+            Step::Report(_) | Step::Request(_) => Ok(()),
         }?;
     }
     if let Some(Step::Report(rows)) = command.steps.last() {
@@ -99,6 +99,15 @@ fn note_reserved(draft: &mut Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         }
     }
     Ok(())
+}
+
+/// Returns the hash of its [`Step::Request`], if it has one.
+#[expect(clippy::wildcard_enum_match_arm, reason = "only one step has it")]
+pub(super) fn request_hash(transaction: &Transaction) -> Option<u128> {
+    transaction.steps.iter().find_map(|step| match step {
+        Step::Request(hash) => Some(*hash),
+        _ => None,
+    })
 }
 
 /// Returns whether a command is a transaction that ends in a [`Step::Report`].
@@ -139,6 +148,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         | Step::LockRows(_)
         | Step::Consumer(..)
         | Step::Report(_)
+        | Step::Request(_)
         | Step::NotErased { .. }
         | Step::Lineage(..)
         | Step::Connector(..)

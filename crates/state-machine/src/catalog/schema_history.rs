@@ -56,6 +56,16 @@ pub fn recorded_since(view: &dyn View) -> Result<LogIndex, ViewError> {
     Ok(found.unwrap_or(LogIndex::MAX))
 }
 
+/// Returns the index after which sessions record the hashes of requests; the highest one below format
+/// 15.
+///
+/// # Errors
+/// A local fault.
+pub fn requests_since(view: &dyn View) -> Result<LogIndex, ViewError> {
+    let found = record_at(view, Table::RecordedSince, &Key::requests_since(), LogIndex::MAX)?;
+    Ok(found.unwrap_or(LogIndex::MAX))
+}
+
 /// The schema versions of a table.
 #[derive(Debug, Clone)]
 pub struct SchemaHistory {

@@ -24,6 +24,12 @@ impl Key {
         Self(Vec::new())
     }
 
+    /// The key of [`crate::catalog::requests_since`].
+    #[must_use]
+    pub fn requests_since() -> Self {
+        Self(vec![1])
+    }
+
     /// A key of [`Table::Session`], and the prefix of its results.
     #[must_use]
     pub fn session(id: SessionId) -> Self {

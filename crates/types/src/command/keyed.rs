@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Append, Command, Tombstone, Transaction, Upsert};
+use super::{Append, Command, Step, Tombstone, Transaction, Upsert};
 use crate::{DatasetKey, LogIndex, Schema, SchemaVersion, SessionRef};
 
 /// A write, with the keys that it depends on and those that it changes.
@@ -52,14 +52,57 @@ pub enum RowWrite {
     },
     /// As [`Command::Append`], to a stream table whose heads it moves.
     Events(Append, crate::StreamHeads),
+    /// An append or upsert with a [`Step::Request`].
+    Requested {
+        /// The hash of the request.
+        hash: u128,
+        /// The rows.
+        rows: Append,
+        /// Whether they replace those with the same keys.
+        is_upsert: bool,
+        /// The heads that it moves, if it is [`Self::Events`].
+        heads: Option<crate::StreamHeads>,
+    },
 }
 
 impl RowWrite {
+    /// Returns whether it is of format 15. [`Self::command`] has only a part of such a write.
+    #[must_use]
+    pub fn needs_dependency_format(&self) -> bool {
+        matches!(self, Self::TombstoneOfKey { .. } | Self::Events(..) | Self::Requested { .. })
+    }
+
+    /// Makes its session record a hash of the request. A delete keeps the hash of its own.
+    #[must_use]
+    pub fn requested(self, hash: u128) -> Self {
+        let (rows, is_upsert, heads) = match self {
+            Self::Append(rows) => (rows, false, None),
+            Self::Events(rows, heads) => (rows, false, Some(heads)),
+            Self::Upsert(Upsert { dataset, schema_version, source }) => {
+                (Append { dataset, schema_version, source }, true, None)
+            }
+            Self::Transaction(Transaction { mut steps }) => {
+                // A report must stay the last step.
+                let reports = usize::from(matches!(steps.last(), Some(Step::Report(_))));
+                steps.insert(steps.len() - reports, Step::Request(hash));
+                return Self::Transaction(Transaction { steps });
+            }
+            Self::Tombstone(_) | Self::TombstoneOfKey { .. } | Self::Requested { .. } => {
+                return self;
+            }
+        };
+        Self::Requested { hash, rows, is_upsert, heads }
+    }
+
     /// Returns the same write as a command of its own.
     #[must_use]
     pub fn command(&self) -> Command {
         match self.clone() {
             Self::Append(append) | Self::Events(append, _) => Command::Append(append),
+            Self::Requested { rows, is_upsert: false, .. } => Command::Append(rows),
+            Self::Requested { rows: Append { dataset, schema_version, source }, .. } => {
+                Command::Upsert(Upsert { dataset, schema_version, source })
+            }
             Self::Upsert(upsert) => Command::Upsert(upsert),
             Self::Tombstone(tombstone) | Self::TombstoneOfKey { tombstone, .. } => {
                 Command::Tombstone(tombstone)

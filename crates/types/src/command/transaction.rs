@@ -83,4 +83,7 @@ pub enum Step {
     Stream(DatasetKey, crate::StreamChange),
     /// Changes the consumer of a name.
     Consumer(String, crate::ConsumerChange),
+    /// The hash that its session records instead of that of the entry, because a retry of the same
+    /// request has other rows.
+    Request(u128),
 }

@@ -176,7 +176,7 @@ fn the_limits_page_has_the_values_of_the_public_constants() {
         ("Tables of a consumer", types::CONSUMER_TABLES_MAX as u128),
         ("Streams that one write appends to", types::STREAMS_PER_WRITE_MAX as u128),
         ("Branches", types::BRANCHES_MAX as u128),
-        ("Keys of an erasure", types::ERASURE_KEYS_MAX.into()),
+        ("Keys of an erasure", types::TARGETED_ERASURE_KEYS_MAX.into()),
         ("Views", types::VIEWS_MAX as u128),
         ("Depth of views over views", types::VIEWS_DEPTH_MAX as u128),
         ("Characters that a mask shows", types::MASK_CHARS_MAX as u128),

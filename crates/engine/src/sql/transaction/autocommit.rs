@@ -1,6 +1,7 @@
 //! A statement outside a transaction: a transaction of its own, which runs again after a conflict.
 
 use std::collections::BTreeSet;
+use std::hash::Hash as _;
 
 use alluvium_query::{Change, IndexStatement, Statement};
 use alluvium_state_machine::predicate_hash;
@@ -8,11 +9,12 @@ use alluvium_types::limits::UNCHANGED_KEYS_MAX;
 use alluvium_types::{DatasetKey, DefinitionFault, LogIndex, Rejection};
 use futures::future::BoxFuture;
 use tokio::sync::MutexGuard;
+use xxhash_rust::xxh3::Xxh3;
 
 use super::Isolation;
 use crate::api::{Caller, Written};
 use crate::error::Error;
-use crate::log::replay::Operation;
+use crate::log::replay::{Operation, RequestHash};
 use crate::sql::ddl::is_one_command;
 use crate::sql::execute::Executed;
 use crate::sql::intake::is_temporary;
@@ -240,7 +242,9 @@ impl<'a> Request<'a> {
         reads: &mut ReadSet,
     ) -> Result<Executed, Error> {
         let Self { executor, caller, sql, accepts, .. } = *self;
-        if let Some(first) = executor.replay(caller, &change, at)? {
+        let changes_rows = matches!(change, Change::Insert(_) | Change::Modify(_));
+        let request = (changes_rows && caller.session.is_some()).then(|| request_hash(sql));
+        if let Some(first) = executor.replay(caller, &change, request, at)? {
             return Ok(first);
         }
         let anytime = Caller { expected_index: None, ..caller.clone() };
@@ -255,7 +259,8 @@ impl<'a> Request<'a> {
         transaction.reads = ReadSet { at, ..std::mem::take(reads) };
         let table = changed_table(&change).map(str::to_owned);
         let done =
-            Box::pin(transaction.run_alone(caller, change, accepts, &mut self.key_turn)).await;
+            Box::pin(transaction.run_alone(caller, change, request, accepts, &mut self.key_turn))
+                .await;
         if done.is_err() {
             self.held =
                 transaction.activity.holds.iter().map(|(table, hold)| (*table, hold.1)).collect();
@@ -268,6 +273,13 @@ impl<'a> Request<'a> {
     }
 }
 
+/// Returns the hash of a statement's text and parameter values.
+fn request_hash(sql: &Statement) -> RequestHash {
+    let mut hasher = Xxh3::new();
+    (sql.text(), sql.sql().values()).hash(&mut hasher);
+    RequestHash::new(hasher.digest128())
+}
+
 impl SqlExecutor {
     /// Returns the result of a sequence number that has been used. The statement would read other
     /// rows now.
@@ -276,6 +288,7 @@ impl SqlExecutor {
         &self,
         caller: &Caller,
         change: &Change,
+        request: Option<RequestHash>,
         at: LogIndex,
     ) -> Result<Option<Executed>, Error> {
         let refused =
@@ -304,6 +317,12 @@ impl SqlExecutor {
             Change::Define(ddl) => (ddl.statement, Operation::Write),
             _ => ("CREATE INDEX", Operation::Write),
         };
+        // A delete may have recorded the hash of its predicate instead.
+        let is_compared = matches!(operation, Operation::DeleteStatement(hash)
+            if self.proposer.has_recorded(caller, hash)?);
+        if let Some(request) = request.filter(|_| !is_compared) {
+            self.proposer.check_request(caller, request)?;
+        }
         let first = self.proposer.replay_local(caller, operation)?;
         Ok(first.map(|first| Executed::of(statement, &first)))
     }
@@ -314,6 +333,7 @@ impl Transaction {
         &mut self,
         caller: &Caller,
         change: Change,
+        request: Option<RequestHash>,
         accepts: Accepts<'_>,
         turn: &mut KeyTurn<'_>,
     ) -> Result<Executed, Error> {
@@ -360,7 +380,12 @@ impl Transaction {
         let table = table.filter(|_| form != Form::Append);
         turn.take(table.and_then(|it| Some((it, self.reads.only_key(it)?))), &self.reads).await;
         let count = caller.session.map(|_| done.count);
-        let write = WriteSet { count, may_be_row_command, ..WriteSet::default() };
-        Ok(Executed { index: self.finish(write).await?, ..done })
+        let write = WriteSet { count, may_be_row_command, request, ..WriteSet::default() };
+        let proposer = self.executor.proposer.clone();
+        let index = self.finish(write).await?;
+        // An overlapping attempt may have committed instead, with another count.
+        let first = request.map(|it| proposer.recorded_request(caller, it)).transpose()?.flatten();
+        let Written { index, count } = first.unwrap_or(Written { index, count: done.count });
+        Ok(Executed { index, count, ..done })
     }
 }

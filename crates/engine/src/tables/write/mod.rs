@@ -34,7 +34,7 @@ use futures::future::{BoxFuture, join_all};
 
 use crate::api::Caller;
 use crate::error::Error;
-use crate::log::replay::Operation;
+use crate::log::replay::{Operation, RequestHash};
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 use crate::tables::upload::Upload;
@@ -60,6 +60,8 @@ pub(crate) struct WriteSet {
     pub(crate) may_be_combined: bool,
     /// The appends with a session that its rows combine.
     pub(crate) shares: Vec<Share>,
+    /// Set if a retry of its sequence number may have another entry.
+    pub(crate) request: Option<RequestHash>,
 }
 
 impl From<TableWrite> for WriteSet {
@@ -265,9 +267,10 @@ impl Tables {
         activity: &mut Activity,
     ) -> Result<LogIndex, Error> {
         for table in &mut write.tables {
-            table.confirm(self).await?;
-            if let Some(keys) = &table.new_keys {
-                table.target.check_distinct(keys).await?;
+            if let Some(keys) = &table.new_keys
+                && let Err(error) = table.target.check_distinct(keys).await
+            {
+                return table.confirm(self).await.and(Err(error));
             }
             // Only an entry with a count can use its sequence number again after a conflict.
             let rows = table.staged_rows + table.changes.rows.len();
@@ -298,11 +301,33 @@ impl Tables {
         write: &mut WriteSet,
         entry: &Entry,
     ) -> Result<LogIndex, Error> {
-        reads.at = self.proposer.linearizable().await?;
-        let _lease = self.inventory.leases.take(reads.at);
-        if let Some(first) = self.proposer.replay(caller, Operation::Write).await? {
-            return Ok(first.index);
+        // The log checks that the keys are unchanged since the lookup, so only a refusal needs a read
+        // index. A retry needs one to find its first attempt.
+        let is_leading = write.tables.iter().all(|it| it.leadership.is_some());
+        reads.at = self.cx.applied();
+        let mut _lease = self.inventory.leases.take(reads.at);
+        if caller.session.is_some() || !is_leading || self.look_up(reads, write).await.is_err() {
+            for table in &mut write.tables {
+                table.confirm(self).await?;
+            }
+            reads.keys.clear();
+            reads.at = self.proposer.linearizable().await?;
+            _lease = self.inventory.leases.take(reads.at);
+            let first = self.proposer.replay_request(caller, Operation::Write, write.request);
+            if let Some(first) = first.await? {
+                return Ok(first.index);
+            }
+            self.look_up(reads, write).await?;
         }
+        let _turn = match self.combine(caller, write, reads).await? {
+            Combined::Committed(index) => return Ok(index),
+            Combined::Alone(turn) => turn,
+        };
+        self.propose_validated(caller, reads, write, entry).await
+    }
+
+    /// Refuses the new keys and unique values that exist at `reads.at`, and depends on the others.
+    async fn look_up(&self, reads: &mut ReadSet, write: &WriteSet) -> Result<(), Error> {
         self.inventory.await_files(reads.at, false).await?;
         for table in &write.tables {
             table.check_unique(self, reads).await?;
@@ -322,10 +347,6 @@ impl Tables {
                 .await?;
             reads.add_keys(self, dataset, keys).await?;
         }
-        let _turn = match self.combine(caller, write, reads).await? {
-            Combined::Committed(index) => return Ok(index),
-            Combined::Alone(turn) => turn,
-        };
-        self.propose_validated(caller, reads, write, entry).await
+        Ok(())
     }
 }

@@ -21,6 +21,7 @@ use super::constraints::UniqueValues;
 use super::{Entry, WriteSet};
 use crate::api::Caller;
 use crate::error::Error;
+use crate::log::replay::RequestHash;
 use crate::log::routing::Route;
 use crate::log::targets::Target;
 use crate::tables::conflicts::Unchanged;
@@ -201,6 +202,11 @@ impl Tables {
                 guard(&mut transaction.steps, tables)?;
             } else {
                 conditional.expected_index = tables.first().map(|(_, changed_at)| *changed_at);
+            }
+            if let Some(RequestHash(hash)) = write.request
+                && self.proposer.can_record_request(caller)?
+            {
+                command = command.requested(hash);
             }
             let (written, shares) = (entry.written.clone(), write.shares.clone());
             let command = self.command_or_plain(KeyedWrite {

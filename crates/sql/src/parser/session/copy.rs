@@ -56,6 +56,26 @@ impl CopyTable {
         compose("SELECT {} FROM {}", [columns, Fragment::path(&self.name)]).into()
     }
 
+    /// Returns the query for its rows in the order of a column.
+    #[must_use]
+    pub fn select_by(&self, column: &str) -> Sql {
+        let columns = self.columns().unwrap_or_else(|| compose("*", []));
+        let parts = [columns, Fragment::path(&self.name), Fragment::name(column)];
+        compose("SELECT {} FROM {} ORDER BY {}", parts).into()
+    }
+
+    /// Returns whether it lists a column, whose name must be in lowercase.
+    #[must_use]
+    pub fn has_column(&self, name: &str) -> bool {
+        self.columns.iter().any(|it| it.value.eq_ignore_ascii_case(name))
+    }
+
+    /// Returns the same table with other columns; all if there are none.
+    #[must_use]
+    pub fn with_columns<'a>(&self, columns: impl IntoIterator<Item = &'a str>) -> Self {
+        Self { name: self.name.clone(), columns: columns.into_iter().map(exact).collect() }
+    }
+
     /// Returns an `INSERT` with the same target, by which the binder resolves that.
     #[must_use]
     pub fn insert(&self) -> Sql {

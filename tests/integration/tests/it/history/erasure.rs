@@ -83,7 +83,7 @@ async fn bad_requests_are_refused_and_a_queued_erasure_guards_the_past() {
     let node: &Node = &lake.node;
     let first = lake.append(&[("a", 1), ("b", 2)]).await;
     run(node, "CREATE TABLE plain (n INT)").await;
-    let many = TombstoneKeys::Texts((0..4_097).map(|it| vec![it.to_string()]).collect());
+    let many = TombstoneKeys::Texts((0..131_073).map(|it| vec![it.to_string()]).collect());
     let predicate = TombstoneKeys::Predicate("true".to_owned());
     for (name, keys) in
         [("plain", key("1")), ("t", many), ("t", predicate), ("t", TombstoneKeys::Texts(vec![]))]

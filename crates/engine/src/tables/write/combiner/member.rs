@@ -124,16 +124,17 @@ impl Group {
 }
 
 /// A retry may be proposed alone, so the share has the hash of that entry.
-fn share_of(
-    tables: &Tables,
-    session: SessionRef,
-    write: &WriteSet,
-) -> Result<Option<Share>, Error> {
-    let [table] = &write.tables[..] else { return Ok(None) };
+fn share_of(tables: &Tables, caller: &Caller, write: &WriteSet) -> Result<Option<Share>, Error> {
+    let ([table], Some((id, sequence))) = (&write.tables[..], caller.session) else {
+        return Ok(None);
+    };
+    let can_record = tables.proposer.can_record_request(caller)?;
+    let request = write.request.filter(|_| can_record);
+    let session = SessionRef { id, sequence };
     let (alone, rows) = (table.as_inline(tables)?, u32::try_from(table.changes.rows.len()).ok());
     Ok(alone.zip(rows).map(|((alone, body), rows)| Share {
         session,
-        payload_hash: payload_hash(&alone.command(), &body),
+        payload_hash: request.map_or_else(|| payload_hash(&alone.command(), &body), |it| it.0),
         rows,
     }))
 }
@@ -146,13 +147,10 @@ impl Member {
         write: &WriteSet,
         reads: &ReadSet,
     ) -> Result<Option<Self>, Error> {
-        let share = match caller.session {
-            Some((id, sequence)) => match share_of(tables, SessionRef { id, sequence }, write)? {
-                None => return Ok(None),
-                share => share,
-            },
-            None => None,
-        };
+        let share = share_of(tables, caller, write)?;
+        if share.is_none() && caller.session.is_some() {
+            return Ok(None);
+        }
         let is_append = |it: &TableWrite| !it.is_upsert && it.changes.hidden.is_empty();
         let mut commutes = reads.keys.is_empty() && write.tables.iter().all(is_append);
         for table in &write.tables {
