@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 env:
-  RUST: "1.95"
+  RUST: "1.100"
   # That of the container below, and so the oldest on which the packages run.
   GLIBC: "2.28"
 

@@ -1,4 +1,4 @@
-//! Unity build of RocksDB: its 329 source files as a few translation units.
+//! Unity build of RocksDB: its source files as a few translation units.
 //!
 //! `librocksdb-sys` compiles each file alone, which mostly parses the same headers again. In this
 //! repository `.cargo/config.toml` makes it skip that, and this script supplies the library.
@@ -15,10 +15,17 @@ use std::{env, fs};
 /// The value of `ROCKSDB_LIB_DIR` that selects this build.
 const SELECTOR: &str = "unity-build";
 /// Part of the cache key: raise it when the flags below change.
-const RECIPE: u32 = 1;
+const RECIPE: u32 = 2;
 /// Fewer units parse fewer headers, but need more memory and use fewer cores.
 const UNITS: usize = 4;
 const LIBRARY: &str = "librocksdb.a";
+const LINUX_DEFINITIONS: [&str; 5] = [
+    "OS_LINUX",
+    "ROCKSDB_AUXV_GETAUXVAL_PRESENT",
+    "ROCKSDB_FALLOCATE_PRESENT",
+    "ROCKSDB_RANGESYNC_PRESENT",
+    "ROCKSDB_SCHED_GETCPU_PRESENT",
+];
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -32,7 +39,7 @@ fn main() -> Result<()> {
         return Ok(());
     }
     let (platform, standard_library) = match env::var("CARGO_CFG_TARGET_OS")?.as_str() {
-        "linux" => (&["OS_LINUX", "ROCKSDB_SCHED_GETCPU_PRESENT"][..], "stdc++"),
+        "linux" => (&LINUX_DEFINITIONS[..], "stdc++"),
         "macos" => (&["OS_MACOSX"][..], "c++"),
         other => {
             return Err(
@@ -65,8 +72,8 @@ fn main() -> Result<()> {
 /// Returns where the library is cached: beside the directories of the profiles, under the sources'
 /// version.
 fn cache_path(sources: &Path, out: &Path, level: &str) -> Result<PathBuf> {
-    // OUT_DIR is <target>/<profile>/build/<package>/out.
-    let target = out.ancestors().nth(4).ok_or("OUT_DIR is not inside a target directory")?;
+    // OUT_DIR is <target>/<profile>/build/<package>/<hash>/out.
+    let target = out.ancestors().nth(5).ok_or("OUT_DIR is not inside a target directory")?;
     let version = sources.file_name().ok_or("the sources of RocksDB have no directory name")?;
     Ok(target.join(format!("{}-unity-{RECIPE}-O{level}.a", version.display())))
 }
@@ -90,14 +97,15 @@ fn compile(sources: &Path, out: &Path, platform: &[&str], level: &str) -> Result
     build.include(env::var("DEP_LZ4_INCLUDE")?);
     // The definitions of librocksdb-sys's own build with the feature `lz4`.
     let common = ["NDEBUG", "LZ4", "ROCKSDB_PLATFORM_POSIX", "ROCKSDB_LIB_IO_POSIX"];
-    for name in common.iter().chain(platform).chain(&["ROCKSDB_SUPPORT_THREAD_LOCAL"]) {
+    for name in common.iter().chain(platform).chain(&["HAVE_ALIGNED_NEW", "HAVE_UINT128_EXTENSION"])
+    {
         build.define(name, "1");
     }
     if level == "g" {
         // At this level GCC cannot honor the `always_inline` of xxHash.
         build.define("XXH_NO_INLINE_HINTS", "1");
     }
-    build.cpp(true).std("c++17").opt_level_str(level).debug(false).warnings(false);
+    build.cpp(true).std("c++20").opt_level_str(level).debug(false).warnings(false);
     build.cargo_metadata(false).try_compile("rocksdb")?;
     Ok(())
 }

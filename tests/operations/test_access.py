@@ -9,7 +9,8 @@ from http.server import BaseHTTPRequestHandler
 import psycopg
 import pytest
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import padding, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
+from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from support import wait_for
 
 PASSWORD = "a-long-password"
@@ -127,6 +128,7 @@ def test_oidc_tokens_are_verified_and_mapped(serve, mock):
     node.cli("user", "add", "ada", "--role", "reader")
     assert status(node, token(), "CREATE TABLE t (id int)") == 403
     wrong = [{"key": "b"}, {"alg": "none"}, {"alg": "HS256"}, {"sub": "admin"}, {"nbf": 2**33}]
+    wrong += [{"nbf": "soon"}, {"aud": ["other"]}, {"exp": time.time() - 60}]
     wrong += [{name: it} for name in ("iss", "aud", "exp") for it in (None, "other", 1)]
     assert [it for it in wrong if status(node, token(**it)) != 401] == []
     published[:] = ["b"]
@@ -134,3 +136,53 @@ def test_oidc_tokens_are_verified_and_mapped(serve, mock):
     assert status(node, token()) == 401
     node.env["ALLUVIUM_TOKEN"] = token("b", "b")
     assert node.rows("SELECT current_user") == [("ada",)]
+
+
+def signers():
+    """Yields each algorithm with its public key and a function that signs."""
+    key = rsa.generate_private_key(65537, 2048)
+    n = encoded(key.public_key().public_numbers().n.to_bytes(256))
+    public = {"kty": "RSA", "n": n, "e": "AQAB"}
+    for bits in (256, 384, 512):
+        sha = getattr(hashes, f"SHA{bits}")()
+        pss = padding.PSS(padding.MGF1(sha), bits // 8)
+        for name, pad in ("RS", padding.PKCS1v15()), ("PS", pss):
+            yield f"{name}{bits}", public, lambda text, pad=pad, sha=sha: key.sign(text, pad, sha)
+    for bits in (256, 384):
+        secret, size = ec.generate_private_key(getattr(ec, f"SECP{bits}R1")()), bits // 8
+        point = secret.public_key().public_numbers()
+        x, y = (encoded(it.to_bytes(size)) for it in (point.x, point.y))
+
+        def sign(text, secret=secret, size=size):
+            der = secret.sign(text, ec.ECDSA(getattr(hashes, f"SHA{size * 8}")()))
+            return b"".join(it.to_bytes(size) for it in decode_dss_signature(der))
+
+        yield f"ES{bits}", {"kty": "EC", "crv": f"P-{bits}", "x": x, "y": y}, sign
+    edwards = ed25519.Ed25519PrivateKey.generate()
+    x = encoded(edwards.public_key().public_bytes_raw())
+    yield "EdDSA", {"kty": "OKP", "crv": "Ed25519", "x": x}, edwards.sign
+
+
+def test_oidc_tokens_of_every_algorithm_are_verified(serve, mock):
+    algorithms = list(signers())
+    keys = [public | {"kid": alg} for alg, public, _ in algorithms]
+
+    class Issuer(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.end_headers()
+            document = {"issuer": issuer, "jwks_uri": issuer + "/keys", "keys": keys}
+            self.wfile.write(json.dumps(document).encode())
+
+    def token(header, sign, other=b""):
+        claims = {"iss": issuer, "aud": "lake", "sub": "admin", "exp": time.time() + 600}
+        text = f"{encoded(header)}.{encoded(claims)}"
+        return f"{text}.{encoded(sign(text.encode() + other))}"
+
+    issuer = mock(Issuer)
+    node = serve("--auth", "--oidc-issuer", issuer, "--oidc-audience=lake")
+    for alg, _, sign in algorithms:
+        header = {"alg": alg, "kid": alg}
+        assert status(node, token(header, sign)) == 200, alg
+        assert status(node, token(header, sign, b"x")) == 401, alg
+    assert status(node, token(header | {"crit": ["unknown"]}, sign)) == 401

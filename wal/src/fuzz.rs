@@ -69,8 +69,7 @@ pub fn recover(edits: &[u8]) -> bool {
     let name = segment_name(SegmentSeq(1));
     let mut content = disk.content(&name).expect("the log made it");
     let body = content.len().saturating_sub(segment::HEADER_LEN);
-    for edit in edits.chunks_exact(EDIT_LEN).take(EDITS_MAX) {
-        let &[low, high, byte] = edit else { unreachable!("chunks are whole") };
+    for &[low, high, byte] in edits.as_chunks::<EDIT_LEN>().0.iter().take(EDITS_MAX) {
         let place = usize::from(u16::from_le_bytes([low, high])).checked_rem(body).unwrap_or(0);
         let at = segment::HEADER_LEN.saturating_add(place);
         if let Some(slot) = content.get_mut(at) {

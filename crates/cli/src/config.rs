@@ -177,7 +177,7 @@ impl std::fmt::Debug for Token {
 pub(crate) fn load(flags: &Global) -> Result<Settings, Failure> {
     let mut figment = Figment::new();
     if let Some(path) = file_of(flags)? {
-        figment = figment.merge(Toml::file_exact(path));
+        figment = figment.merge(Toml::file(path).search(false).required(true));
     }
     figment = figment.merge(Variables);
     let written: Written = figment.extract().map_err(explain)?;
@@ -197,7 +197,7 @@ impl Provider for Variables {
         for key in KEYS {
             match std::env::var(format!("ALLUVIUM_{}", key.to_uppercase())) {
                 Ok(text) if !text.is_empty() => {
-                    values.insert(key.to_owned(), text.into());
+                    values.insert(key, text);
                 }
                 Ok(_) | Err(std::env::VarError::NotPresent) => {}
                 Err(std::env::VarError::NotUnicode(_)) => {
@@ -209,7 +209,7 @@ impl Provider for Variables {
         if !values.contains_key(OTLP_ENDPOINT)
             && let Some(endpoint) = STANDARD_ENDPOINTS.into_iter().find_map(set)
         {
-            values.insert(OTLP_ENDPOINT.to_owned(), endpoint.into());
+            values.insert(OTLP_ENDPOINT, endpoint);
         }
         Ok(Profile::Default.collect(values))
     }
@@ -335,7 +335,7 @@ pub(crate) fn user_directory(variable: &str, below_home: &str) -> Option<PathBuf
 }
 
 fn explain(error: figment::Error) -> Failure {
-    let place = match &error.metadata {
+    let place = match error.origins().first().map(|origin| &origin.metadata) {
         Some(metadata) => match &metadata.source {
             Some(source) => format!("{} {source}", metadata.name),
             None => metadata.name.to_string(),

@@ -147,7 +147,6 @@ impl QueryStream {
     }
 
     /// Returns the rows. Dropping the stream cancels the query.
-    #[must_use]
     pub fn into_batches(self) -> BoxStream<'static, Result<RecordBatch, AttemptError>> {
         let rest = stream::try_unfold(self.rest, |mut rest| async move {
             let next = rest.next().await?;

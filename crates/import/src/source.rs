@@ -150,7 +150,6 @@ pub trait ChangeStream: Send {
 
 impl Source {
     /// Begins a read-only snapshot. No row is read yet.
-    #[must_use]
     pub fn snapshot<'a>(&'a self, selection: &'a Selection) -> Pending<'a, Snapshot> {
         match self.address.dialect {
             Dialect::Postgres => postgres::snapshot(self, selection).boxed(),
@@ -159,7 +158,6 @@ impl Source {
     }
 
     /// Lists the tables of a schema, or of the whole database, without views and partitions.
-    #[must_use]
     pub fn list<'a>(&'a self, schema: Option<&'a str>) -> Pending<'a, Vec<Listed>> {
         match self.address.dialect {
             Dialect::Postgres => postgres::list(self, schema).boxed(),
@@ -170,7 +168,6 @@ impl Source {
     /// Describes tables, and fails if the server cannot be followed. `owner` is the prefix of what
     /// their stream creates at the source. An open stream's `earlier` survey spares the source the
     /// definitions whose changes the stream would report.
-    #[must_use]
     pub fn survey<'a>(
         &'a self,
         tables: &'a [String],
@@ -184,7 +181,6 @@ impl Source {
     }
 
     /// Fails unless the user may read the log.
-    #[must_use]
     pub fn check_privileges(&self, serial: u32) -> Pending<'_, ()> {
         match self.address.dialect {
             Dialect::Postgres => postgres::check_privileges(self).boxed(),
@@ -194,7 +190,6 @@ impl Source {
 
     /// Adds tables to the stream that has reached `joined`, or else to a new one that replaces the
     /// owner's earlier ones. Returns the position to pass to [`Source::snapshot_in`].
-    #[must_use]
     pub fn publish<'a>(
         &'a self,
         tables: &'a [String],
@@ -209,7 +204,6 @@ impl Source {
 
     /// Begins a snapshot of tables, at an exact position of the stream that has reached `stream`.
     /// [`Snapshot::select`] then chooses each table.
-    #[must_use]
     pub fn snapshot_in<'a>(
         &'a self,
         tables: &'a [String],
@@ -232,7 +226,6 @@ impl Source {
     }
 
     /// Returns the evidence for the position of a snapshot that is still open.
-    #[must_use]
     pub fn witness<'a>(&'a self, position: &'a Position, serial: u32) -> Pending<'a, LogWitness> {
         match self.address.dialect {
             Dialect::Postgres => postgres::witness(self, position).boxed(),
@@ -241,7 +234,6 @@ impl Source {
     }
 
     /// Opens one stream for several tables.
-    #[must_use]
     pub fn changes(&self, request: StreamRequest) -> Pending<'_, Opened> {
         match self.address.dialect {
             Dialect::Postgres => postgres::changes(self, request).boxed(),
@@ -250,7 +242,6 @@ impl Source {
     }
 
     /// Removes all other tables from the owner's stream, and without any, the stream itself.
-    #[must_use]
     pub fn retain<'a>(&'a self, tables: &'a [String], owner: &'a str) -> Pending<'a, ()> {
         match self.address.dialect {
             Dialect::Postgres => postgres::retain(self, tables, owner).boxed(),
@@ -287,7 +278,6 @@ impl Snapshot {
 
     /// Sends all rows to `sink` as batches of a table. Unless it gets to their end, the snapshot
     /// cannot be used again.
-    #[must_use]
     pub fn read<'a>(
         &'a mut self,
         layout: &'a Layout,

@@ -191,7 +191,7 @@ impl Grid {
         for (row, line, end) in self.rows {
             checked(csv.len() + row - next + width, self.limit)?;
             csv.extend(std::iter::repeat_n(b'\n', row - next));
-            csv.extend(line.bytes().chain(std::iter::repeat_n(b',', width - end)).chain([b'\n']));
+            csv.extend(line.bytes().chain(std::iter::repeat_n(b',', width - end)).chain(*b"\n"));
             next = row + 1;
         }
         Ok(csv)

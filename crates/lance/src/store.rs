@@ -6,8 +6,6 @@
 //! A store may return wrong bytes of an intact object, and a repair is expensive, so an object
 //! counts as corrupt only when a second read agrees.
 
-#![expect(clippy::result_large_err, reason = "the errors are those of the bucket")]
-
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -22,8 +20,10 @@ use object_store::path::Path;
 
 mod adapter;
 pub(crate) mod checksum;
+mod conversion;
 
 pub(crate) use adapter::for_lance;
+pub(crate) use conversion::lance_path;
 
 type Keys = Mutex<BTreeSet<Path>>;
 

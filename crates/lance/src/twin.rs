@@ -24,7 +24,7 @@ use lance_io::utils::CachedFileSize;
 use object_store::path::Path;
 
 use crate::error::{catch_panic, invalid, library};
-use crate::store::{self, TableStore};
+use crate::store::{self, TableStore, lance_path};
 
 mod chunker;
 pub(crate) mod recipe;
@@ -63,7 +63,7 @@ impl Writer {
         let nonce = Prng::from_machine().next_u64();
         let twin = Twin { file, schema_version, nonce, rows: 0, bytes: 0 };
         let key = store.name.twin(name_of(&twin));
-        let object = store::for_lance(store).create(&key).await.map_err(library)?;
+        let object = store::for_lance(store).create(&lance_path(&key)).await.map_err(library)?;
         let (version, options) = (recipe::FILE_VERSION, recipe::writer_options());
         let file = lance_file::versions::create_writer(version, object, schema, options);
         let (file, chunker) = (file.map_err(library)?, Chunker::new(Arc::clone(&columns)));
@@ -127,7 +127,8 @@ impl Reader {
         let open = async {
             let config = SchedulerConfig::new(READ_AHEAD_BYTES);
             let scheduler = ScanScheduler::new(store::for_lance(store), config);
-            let file = scheduler.open_file(&key, &CachedFileSize::new(twin.bytes)).await?;
+            let file =
+                scheduler.open_file(&lance_path(&key), &CachedFileSize::new(twin.bytes)).await?;
             let (cache, options) = (LanceCache::no_cache(), FileReaderOptions::default());
             let reader = FileReader::try_open(file, None, Arc::default(), &cache, options).await?;
             let (all, filter) = (ReadBatchParams::RangeFull, FilterExpression::no_filter());

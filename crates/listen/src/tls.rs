@@ -43,6 +43,7 @@ impl Encryption {
     /// # Errors
     /// Why a file cannot be read; [`io::ErrorKind::InvalidInput`] with what is wrong with what they hold.
     pub fn of_files(certificate: &Path, key: &Path) -> io::Result<Self> {
+        #[expect(deprecated, reason = "ring is the one cryptography provider")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let files = Arc::new(CertificateFiles::read([certificate, key], Arc::clone(&provider))?);
         let config = ServerConfig::builder_with_provider(provider)

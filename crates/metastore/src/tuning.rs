@@ -15,6 +15,8 @@ const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
 /// Few parts, so that each holds the largest block: the keys of one tombstone entry are one value, and a look at
 /// the keys before it reads its block too. With RocksDB's own choice such a block never stays.
 const CACHE_SHARD_BITS: i32 = 2;
+/// The format of SST files is part of the metadata format, so it does not follow RocksDB's default.
+const SST_FORMAT: i32 = 6;
 
 pub(crate) fn read_options() -> ReadOptions {
     let mut options = ReadOptions::default();
@@ -31,6 +33,7 @@ pub(crate) fn block_cache(options: &OpenOptions) -> Cache {
 
 pub(crate) fn database_options(mode: Mode<'_>, options: &OpenOptions, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
+    blocks.set_format_version(SST_FORMAT);
     blocks.set_block_cache(cache);
     blocks.set_cache_index_and_filter_blocks(true);
     blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);

@@ -334,7 +334,6 @@ fn can_be_told(now: &SchemaRef, told: &SchemaRef) -> bool {
 
 /// Rejects `RETURNING` rows that cannot be sent, before the write commits. It does a trial encoding
 /// of the messages that are sent afterwards.
-#[expect(clippy::result_large_err, reason = "the engine takes its own error")]
 pub(crate) fn check_returned(
     rows: &Returned,
     told: Option<&SchemaRef>,

@@ -238,7 +238,6 @@ impl Session {
                 changed.map_err(|why| Failure::new(state::CANCELLED, why))?
             }
             Block::None | Block::Failed(_) => {
-                #[expect(clippy::result_large_err, reason = "the engine takes its own error")]
                 let accepts = |rows: &Returned| check_returned(rows, told, format);
                 let changing = Box::pin(self.node.execute_prepared(&self.caller, sql, accepts));
                 let done = waited(changing, over, &mut cancellation).await.map_err(unknown)?;

@@ -174,7 +174,7 @@ fn members(registry: &mut Registry, members: &[Member]) {
 /// Adds what every program tells Prometheus of its process, by the usual names.
 fn process(registry: &mut Registry) {
     let Ok(id) = sysinfo::get_current_pid() else { return };
-    let mut system = System::new();
+    let Ok(mut system) = System::new() else { return };
     let asked = ProcessRefreshKind::nothing().with_cpu().with_memory();
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[id]), false, asked);
     let Some(own) = system.process(id) else { return };

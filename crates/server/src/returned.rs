@@ -21,7 +21,6 @@ use crate::limits::{RETURNED_BYTES_MAX, STREAM_LIMITS};
 ///
 /// # Errors
 /// When they are too many, two columns have one name, a column has a type that no dataset has, or a value has no text.
-#[expect(clippy::result_large_err, reason = "the engine takes its own error")]
 pub fn check(rows: &Returned) -> Result<(), Error> {
     let value: u64 = rows.batches.iter().map(alluvium_rows::slice_bytes).sum();
     if RETURNED_BYTES_MAX < value {

@@ -102,7 +102,7 @@ fn words(text: &str, first: &str, each: &mut Sink<'_>) -> usize {
     {
         end += 1 + part.len();
     }
-    let whole = Some(&text[..end]).filter(|_| first.len() < end);
+    let whole = (first.len() < end).then_some(&text[..end]);
     for token in whole.into_iter().chain(text[..end].split('-')) {
         if (1..=TOKEN_BYTES_MAX).contains(&token.len()) {
             each(token, !token.bytes().any(|it| it.is_ascii_digit()));

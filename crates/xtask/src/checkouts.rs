@@ -2,7 +2,7 @@
 //!
 //! Cargo gives our crates the same artifacts in every checkout and compares only modification times,
 //! so it would take the newer build of another checkout for ours. A switch therefore removes the
-//! fingerprints of our crates.
+//! build directories of our crates.
 //!
 //! rustc discards its incremental cache when the working directory changes, unless a
 //! `--remap-path-prefix` hides that directory. It also discards the cache when those flags change.
@@ -37,12 +37,12 @@ fn switch(target: &Path, checkout: &str) -> std::io::Result<()> {
         return Ok(());
     }
     for profile in ["debug", "release", "distribution"] {
-        let fingerprints = target.join(profile).join(".fingerprint");
-        fs::create_dir_all(&fingerprints)?;
-        for entry in fs::read_dir(&fingerprints)? {
-            let entry = entry?;
-            if entry.file_name().to_string_lossy().starts_with("alluvium-") {
-                fs::remove_dir_all(entry.path())?;
+        let packages = target.join(profile).join("build");
+        fs::create_dir_all(&packages)?;
+        for package in fs::read_dir(&packages)? {
+            let package = package?;
+            if package.file_name().to_string_lossy().starts_with("alluvium-") {
+                fs::remove_dir_all(package.path())?;
             }
         }
     }
@@ -80,10 +80,9 @@ mod tests {
     use super::{CHECKOUTS_MAX, fs, register, switch};
 
     #[test]
-    fn only_a_switch_removes_fingerprints_and_only_ours() {
+    fn only_a_switch_removes_builds_and_only_ours() {
         let target = std::env::temp_dir().join(format!("alluvium-switch-{}", std::process::id()));
-        let paths =
-            ["alluvium-cli-1", "tokio-1"].map(|it| target.join("release/.fingerprint").join(it));
+        let paths = ["alluvium-cli", "tokio"].map(|it| target.join("release/build").join(it));
         let kept = ["/a", "/a", "/b"].map(|checkout| {
             for path in &paths {
                 fs::create_dir_all(path).expect("a directory");

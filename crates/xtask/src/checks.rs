@@ -10,7 +10,9 @@ use anyhow::{Result, ensure};
 
 use crate::commands::{self, BENCH_PEERS};
 use crate::steps::Steps;
-use crate::{binary, child, console, deny, dist, jepsen, lints, plants, previous, python, setup};
+use crate::{
+    binary, child, console, deny, dist, jepsen, lints, node, plants, previous, python, setup,
+};
 
 /// How much a run tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +47,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
             let python = steps.run("install test tools", || setup::test_tools(extent))?;
             static_checks(steps);
             steps.run("Python lints", || python::lint(&python));
-            steps.run("console lints and build", || console::check(&python));
+            steps.run("console lints and build", console::check);
             Some(python)
         },
         |steps| build(steps, extent),
@@ -60,7 +62,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
                 long_checks(steps, &python);
             }
         },
-        |steps| steps.run("console in a browser", || console::test(&python, extent)),
+        |steps| steps.run("console in a browser", || console::test(extent)),
     );
     // These inject faults by the clock, and run alone.
     steps.run("jepsen", || jepsen::short_run(extent));
@@ -122,7 +124,7 @@ fn nextest(extent: Extent, python: &Path, args: &[String]) -> Result<Command> {
     let profile = if extent == Extent::All { "all" } else { "ci" };
     let mut tests =
         binary::test_cargo(&["nextest", "run", "--profile", profile, "--no-tests=fail"], extent)?;
-    tests.args(args).env("ALLUVIUM_PYTHON", python);
+    tests.args(args).env("ALLUVIUM_PYTHON", python).env(node::VARIABLE, node::program()?);
     if extent == Extent::All && selects_upgrade_tests(args)? {
         tests.env("ALLUVIUM_RELEASED_BINARIES", previous::released()?);
     }

@@ -21,7 +21,7 @@ const LONG_PINS: [(&str, &str); 9] = [
     ("pgcli", "4.7.1"),
     ("psycopg[binary]", "3.3.11"),
     ("pymysql", "1.2.4"),
-    ("sqlalchemy", "2.1.10"),
+    ("sqlalchemy", "2.1.11"),
     ("sqlglot", "28.10.0"),
 ];
 
@@ -35,11 +35,11 @@ const SCHEMA_PINS: [(&str, &str); 10] = [
     ("psycopg[binary]", "3.3.11"),
     ("psycopg2-binary", "2.9.13"),
     ("pymysql", "1.2.4"),
-    ("sqlalchemy", "2.1.10"),
+    ("sqlalchemy", "2.1.11"),
     ("sqlmesh", "0.236.4"),
 ];
 
-/// The main environment has the versions that match our Lance library.
+/// The main environment has the oldest supported readers, with the Lance library of our releases.
 const LANCE_PINS: [(&str, &str); 2] = [("pylance", "15.0.0"), ("lancedb", "0.42.1")];
 
 /// What `tests/tools/rag` needs.

@@ -11,7 +11,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 
 use crate::checks::Extent;
-use crate::{binary, child, commands, conda, setup};
+use crate::{binary, child, commands, conda, node, setup};
 
 const DIRECTORY: &str = "crates/server/console";
 /// What the result of the checks depends on.
@@ -33,25 +33,25 @@ const GRPCURL: conda::Program = conda::Program {
 pub(crate) fn run(args: &[String]) -> Result<()> {
     let (is_test, args) = commands::take_flag(args, "--test");
     ensure!(is_test || args.is_empty(), "usage: cargo xtask console [--test [args]]");
-    let python = setup::test_tools(Extent::Quick)?;
-    prepare(&python)?;
-    child::run(npm(&python)?.args(["run", "build"]))?;
+    setup::test_tools(Extent::Quick)?;
+    prepare()?;
+    child::run(npm()?.args(["run", "build"]))?;
     if !is_test {
         return Ok(());
     }
     binary::dev("alluvium")?;
-    child::run(playwright(&python, Extent::All)?.args(args))
+    child::run(playwright(Extent::All)?.args(args))
 }
 
 /// Checks the console, unless its files and the protobuf files are as when it last passed in this
 /// checkout.
 #[expect(clippy::disallowed_methods, reason = "a lost stamp costs only another check")]
-pub(crate) fn check(python: &Path) -> Result<()> {
+pub(crate) fn check() -> Result<()> {
     let (stamp, inputs) = (directory()?.join("node_modules/.checked"), inputs_hash()?);
     if std::fs::read_to_string(&stamp).is_ok_and(|checked| checked == inputs) {
         return Ok(());
     }
-    lint_and_build(python)?;
+    lint_and_build()?;
     std::fs::write(&stamp, inputs).with_context(|| format!("write {}", stamp.display()))
 }
 
@@ -76,13 +76,13 @@ fn hash_files(path: &Path, hasher: &mut DefaultHasher) -> std::io::Result<()> {
 }
 
 /// Runs ESLint and the type checkers, and fails if `dist` is not what the sources build.
-fn lint_and_build(python: &Path) -> Result<()> {
-    prepare(python)?;
-    child::run(npm(python)?.args(["run", "lint"]))?;
-    child::run(npm(python)?.args(["run", "typecheck"]))?;
+fn lint_and_build() -> Result<()> {
+    prepare()?;
+    child::run(npm()?.args(["run", "lint"]))?;
+    child::run(npm()?.args(["run", "typecheck"]))?;
     let fresh = child::target_dir()?.join("console");
     let build = ["run", "build", "--", "--logLevel=warn", "--emptyOutDir", "--outDir"];
-    child::run(npm(python)?.args(build).arg(&fresh))?;
+    child::run(npm()?.args(build).arg(&fresh))?;
     ensure!(
         files(&fresh)? == files(&directory()?.join("dist"))?,
         "{DIRECTORY}/dist is stale: run `cargo xtask console` and commit the result"
@@ -91,12 +91,12 @@ fn lint_and_build(python: &Path) -> Result<()> {
 }
 
 /// Runs the browser tests against the dev binary, as it was last built.
-pub(crate) fn test(python: &Path, extent: Extent) -> Result<()> {
-    child::run(&mut playwright(python, extent)?)
+pub(crate) fn test(extent: Extent) -> Result<()> {
+    child::run(&mut playwright(extent)?)
 }
 
-fn playwright(python: &Path, extent: Extent) -> Result<Command> {
-    let mut command = npm(python)?;
+fn playwright(extent: Extent) -> Result<Command> {
+    let mut command = npm()?;
     command.args(["test", "--"]);
     command.env("ALLUVIUM_TEST_BINARY", child::target_dir()?.join("debug/alluvium"));
     match extent {
@@ -107,22 +107,17 @@ fn playwright(python: &Path, extent: Extent) -> Result<Command> {
 }
 
 /// Installs the locked packages, and generates the clients from the protobuf files.
-fn prepare(python: &Path) -> Result<()> {
-    child::run(npm(python)?.args(["ci", "--prefer-offline", "--no-audit", "--no-fund"]))?;
-    child::run(npm(python)?.args(["run", "generate"]))
+fn prepare() -> Result<()> {
+    child::run(npm()?.args(["ci", "--prefer-offline", "--no-audit", "--no-fund"]))?;
+    child::run(npm()?.args(["run", "generate"]))
 }
 
 fn directory() -> Result<PathBuf> {
     Ok(child::root()?.join(DIRECTORY))
 }
 
-/// Returns an npm command that uses the Node.js of the Python environment.
-fn npm(python: &Path) -> Result<Command> {
-    let inherited = std::env::var_os("PATH").unwrap_or_default();
-    let own = python.parent().map(Path::to_path_buf);
-    let path = std::env::join_paths(own.into_iter().chain(std::env::split_paths(&inherited)))?;
-    let mut command = Command::new("npm");
-    command.env("PATH", path).env("NPM_CONFIG_UPDATE_NOTIFIER", "false");
+fn npm() -> Result<Command> {
+    let mut command = node::npm()?;
     command.current_dir(directory()?);
     Ok(command)
 }

@@ -70,7 +70,7 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     // First, because both builds leave their program under one name.
     let previous = revision.map(|revision| previous::build(&revision)).transpose()?;
     let program = build(is_planted)?;
-    let mut command = harness("release", Some(program.as_path()).filter(|_| !says("--binary")))?;
+    let mut command = harness("release", (!says("--binary")).then_some(program.as_path()))?;
     if let Some(previous) = previous {
         command.arg("--previous").arg(previous);
     }

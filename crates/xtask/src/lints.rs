@@ -76,9 +76,8 @@ pub(crate) fn wrap_compiler(prefixes: &str, mut words: Vec<String>) -> Result<Ex
 fn outputs(words: &[String]) -> Vec<PathBuf> {
     let after = |flag: &str| words.iter().skip_while(|word| *word != flag).nth(1);
     let suffix = words.iter().find_map(|word| word.strip_prefix("extra-filename="));
-    let (Some(name), Some(directory), Some(suffix)) =
-        (after("--crate-name"), after("--out-dir"), suffix)
-    else {
+    let suffix = suffix.unwrap_or_default();
+    let (Some(name), Some(directory)) = (after("--crate-name"), after("--out-dir")) else {
         return Vec::new();
     };
     let files = [format!("{name}{suffix}"), format!("lib{name}{suffix}.rlib")];

@@ -18,6 +18,7 @@ mod jepsen;
 mod lexer;
 mod lints;
 mod manifest;
+mod node;
 mod ollama;
 mod pins;
 mod plants;

@@ -29,7 +29,8 @@ const MODEL_FILES: [&str; 8] = [
     "tokenizer.json",
     "tokenizer_config.json",
 ];
-const HUB_PINS: [(&str, &str); 1] = [("huggingface_hub", "2.8.0")];
+/// httpx2 2.19 fails with a timeout of more than 24 days, which `HF_HUB_ETAG_TIMEOUT` may have.
+const HUB_PINS: [(&str, &str); 2] = [("huggingface_hub", "2.10.0"), ("httpx2", "2.18.5")];
 
 /// Installs what is missing.
 pub(crate) fn install() -> Result<()> {

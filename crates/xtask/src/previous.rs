@@ -18,6 +18,8 @@ mod shared_dependencies;
 const FIRST_RELEASE: &str = "63615a1";
 const SECOND_RELEASE: &str = "356b83f5";
 const THIRD_RELEASE: &str = "9db9ac46";
+/// The release whose dependencies the others reuse.
+const NEWEST_RELEASE: &str = THIRD_RELEASE;
 /// The unity build of RocksDB, which the first release lacks, and what it needs in the manifest.
 const ROCKSDB_SCRIPT: &str = "crates/metastore/build.rs";
 const ROCKSDB_DEPENDENCIES: &str = r#"
@@ -56,7 +58,7 @@ fn build_first_release() -> Result<()> {
         return Ok(());
     }
     let tree = Worktree::of_release(FIRST_RELEASE)?;
-    tree.write(ROCKSDB_SCRIPT, &read_ours(ROCKSDB_SCRIPT)?)?;
+    tree.write(ROCKSDB_SCRIPT, &Worktree::of_newest_release()?.read(ROCKSDB_SCRIPT)?)?;
     tree.append("crates/metastore/Cargo.toml", ROCKSDB_DEPENDENCIES)?;
     build_release(&tree, FIRST_RELEASE, &[]).with_context(|| format!("build {FIRST_RELEASE}"))
 }
@@ -86,8 +88,8 @@ fn build_third_release() -> Result<()> {
         .with_context(|| format!("build {THIRD_RELEASE}"))
 }
 
-/// Builds a release's binary and `targets` in our target directory, with our flags, profiles and
-/// features, so that only dependencies of another version are compiled again.
+/// Builds a release's binary and `targets` in our target directory, with our flags and profiles
+/// and the newest release's features, so that each version of a dependency is compiled once.
 #[expect(clippy::disallowed_methods, reason = "a lost file costs only a rebuild")]
 fn build_release(tree: &Worktree, commit: &str, targets: &[&str]) -> Result<()> {
     tree.tell_apart(commit)?;
@@ -174,7 +176,15 @@ impl Worktree {
     }
 
     fn of_release(commit: &str) -> Result<Self> {
-        Self::add(kept("released")?, commit).with_context(|| {
+        Self::of_release_in("released", commit)
+    }
+
+    fn of_newest_release() -> Result<Self> {
+        Self::of_release_in("newest", NEWEST_RELEASE)
+    }
+
+    fn of_release_in(directory: &str, commit: &str) -> Result<Self> {
+        Self::add(kept(directory)?, commit).with_context(|| {
             format!("check out {commit}; a shallow clone needs `git fetch --unshallow`")
         })
     }
@@ -187,10 +197,12 @@ impl Worktree {
     }
 
     fn share_dependencies(&self) -> Result<()> {
-        let (ours, released) = (read_ours("Cargo.lock")?, self.read("Cargo.lock")?);
-        let lock = shared_dependencies::merge_locks(&ours, &released);
+        let newest = Self::of_newest_release()?;
+        let locks = (newest.read("Cargo.lock")?, self.read("Cargo.lock")?);
+        let lock = shared_dependencies::merge_locks(&locks.0, &locks.1);
+        let features = shared_dependencies::features_manifest(&newest.path, &lock)?;
         self.write("Cargo.lock", &lock)?;
-        self.write("crates/features/Cargo.toml", &shared_dependencies::features_manifest(&lock)?)?;
+        self.write("crates/features/Cargo.toml", &features)?;
         self.write("crates/features/src/lib.rs", "")?;
         let mut resolve = child::cargo(&["update", "--workspace", "--quiet", "--manifest-path"])?;
         child::run(resolve.arg(self.path.join("Cargo.toml")))?;

@@ -5,10 +5,9 @@
 
 use crate::checks::Extent;
 use crate::pins::{
-    DUCKDB_PINS, KUBERNETES_PINS, LONG_PINS, NODE_PINS, PACKAGE_PINS, PYTHON_PINS, SPARK_PINS,
-    TPCDS_PINS,
+    DUCKDB_PINS, KUBERNETES_PINS, LONG_PINS, PACKAGE_PINS, PYTHON_PINS, SPARK_PINS, TPCDS_PINS,
 };
-use crate::{child, ollama, ui};
+use crate::{child, node, ollama, ui};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
@@ -178,7 +177,6 @@ pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
     cargo_plugin("nextest", NEXTEST_VERSION, "runs each test in its own process")?;
     let interpreter = python()?;
     if given_python().is_none() {
-        add_pins(&interpreter, &NODE_PINS)?;
         add_pins(&interpreter, &PACKAGE_PINS)?;
         crate::client_tools::install_dbt(&interpreter)?;
     }
@@ -190,7 +188,7 @@ pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
         add_pins(&interpreter, &LONG_PINS)?;
         add_pins(&interpreter, &SPARK_PINS)?;
         add_pins(&interpreter, &KUBERNETES_PINS)?;
-        node_packages(&interpreter)?;
+        node_packages()?;
         crate::client_tools::install(&interpreter)?;
     }
     Ok(interpreter)
@@ -375,8 +373,8 @@ fn python() -> Result<PathBuf> {
     Ok(interpreter)
 }
 
-/// Installs the locked npm packages of the client tests where the environment's Node.js finds them.
-fn node_packages(interpreter: &Path) -> Result<()> {
+/// Installs the locked npm packages of the client tests in the Python environment.
+fn node_packages() -> Result<()> {
     let environment = child::cache_dir()?.join("venv");
     let lock = child::root()?.join(NODE_LOCK);
     if has_locked(&environment, &lock)? {
@@ -393,7 +391,7 @@ fn node_packages(interpreter: &Path) -> Result<()> {
         std::fs::copy(&file, environment.join(name))
             .with_context(|| format!("copy {}", file.display()))?;
     }
-    let mut install = Command::new(interpreter.with_file_name("npm"));
+    let mut install = node::npm()?;
     install.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefix"]);
     child::run(install.arg(&environment))?;
     ensure!(

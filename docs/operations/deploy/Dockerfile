@@ -2,7 +2,7 @@
 #   docker build --file docs/operations/deploy/Dockerfile --tag alluvium .
 # With `--build-context binary=DIR`, the image gets DIR/alluvium, and nothing is compiled.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libclang-dev libprotobuf-dev protobuf-compiler
 WORKDIR /source

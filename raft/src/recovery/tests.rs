@@ -2,8 +2,6 @@
 
 use std::fs;
 
-use alluvium_state_machine::MetaStore as _;
-
 use super::*;
 use crate::encoding::{encode_vote, log_id_of};
 use crate::frame::Frame;

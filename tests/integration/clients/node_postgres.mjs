@@ -6,8 +6,8 @@ import { createRequire } from "node:module";
 // Its dates are local time: what takes them for UTC shows nowhere else.
 process.env.TZ = "Europe/Berlin";
 
-// The packages lie around Node.js itself, not in the checkout.
-const load = createRequire(process.execPath);
+// The packages are in the Python environment, whose interpreter is the second argument.
+const load = createRequire(process.argv[3]);
 const { Client, Pool } = load("pg");
 const QueryStream = load("pg-query-stream");
 

@@ -29,8 +29,10 @@ impl Trace {
     pub(crate) fn note(&mut self, now: Duration, what: &'static str, numbers: [u64; 3]) {
         let nanos = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         let mut bytes = [0; 32];
-        for (place, number) in bytes.chunks_exact_mut(8).zip([nanos].into_iter().chain(numbers)) {
-            place.copy_from_slice(&number.to_le_bytes());
+        for (place, number) in
+            bytes.as_chunks_mut().0.iter_mut().zip([nanos].into_iter().chain(numbers))
+        {
+            *place = number.to_le_bytes();
         }
         self.hash = xxh3_64_with_seed(&bytes, xxh3_64_with_seed(what.as_bytes(), self.hash));
         if let Some(lines) = &mut self.lines {

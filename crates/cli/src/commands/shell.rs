@@ -49,8 +49,8 @@ pub(super) async fn run(mut session: Session<'_>) -> Result<(), Failure> {
         let signal = tokio::task::block_in_place(|| editor.read_line(&prompt));
         let text = match signal.map_err(|error| Failure::io("read from the terminal", &error))? {
             Signal::CtrlD => break,
-            Signal::CtrlC => continue,
             Signal::Success(text) => text,
+            Signal::CtrlC(_) | Signal::HostCommand(_) | Signal::ExternalBreak(_) | _ => continue,
         };
         history::append(&text);
         let leaves = tokio::select! {
@@ -94,7 +94,7 @@ impl Shell<'_> {
     }
 
     fn tell(&self, failure: &Failure) -> bool {
-        failure.report(self.session.format);
+        let _exit_code = failure.report(self.session.format);
         false
     }
 

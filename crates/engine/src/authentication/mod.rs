@@ -5,4 +5,5 @@ pub(crate) mod oidc;
 pub(crate) mod scram;
 pub(crate) mod secrets;
 pub(crate) mod throttle;
+mod token;
 pub(crate) mod users;

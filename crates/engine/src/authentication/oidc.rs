@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use alluvium_types::UserName;
+use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk};
-use jsonwebtoken::{DecodingKey, Validation};
 use reqwest::Url;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::token::{Token, check_claims};
 use crate::error::error_chain;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -21,7 +22,6 @@ const KEYS_VALID_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 /// Tokens with unknown keys cause at most one fetch in this time.
 const FETCH_PAUSE: Duration = Duration::from_secs(5);
 const DOCUMENT_BYTES_MAX: usize = 1024 * 1024;
-const CLOCK_SKEW_SECONDS: u64 = 30;
 
 /// An issuer whose tokens authenticate users.
 #[derive(Debug)]
@@ -69,23 +69,10 @@ impl Oidc {
 
     /// Returns the user of a token, or why it is invalid.
     pub(super) async fn user_of(&self, token: &str) -> Result<UserName, String> {
-        let header = jsonwebtoken::decode_header(token).map_err(|_any| "malformed token")?;
-        let keys = self
-            .keys(header.kid.as_deref())
-            .await
-            .ok_or("the issuer has no such key, or is unreachable")?;
-        // The library refuses an algorithm of another family than the key's.
-        let mut validation = Validation::new(header.alg);
-        validation.set_issuer(&[&self.issuer]);
-        validation.set_audience(&[&self.audience]);
-        validation.set_required_spec_claims(&["exp", "iss", "aud"]);
-        (validation.validate_nbf, validation.leeway) = (true, CLOCK_SKEW_SECONDS);
-        let decoded = keys.iter().map(|key| jsonwebtoken::decode::<Value>(token, key, &validation));
-        let claims = decoded
-            .reduce(Result::or)
-            .expect("there is a key")
-            .map_err(|error| error.to_string())?
-            .claims;
+        let token = Token::parse(token).ok_or("malformed token")?;
+        let keys = self.keys(token.key_id()).await;
+        let claims = token.verify(&keys.ok_or("the issuer has no such key, or is unreachable")?)?;
+        check_claims(&claims, &self.issuer, &self.audience)?;
         let value =
             claims[&self.claim].as_str().ok_or_else(|| format!("no claim {}", self.claim))?;
         if self.claim == "email" && claims["email_verified"] != true {

@@ -157,7 +157,6 @@ pub(crate) async fn newest_time_ms(
 ///
 /// # Errors
 /// If the location cannot be read or has no backup. Corruption is listed in the result.
-#[must_use]
 pub fn verify(place: &BucketPlace) -> BoxFuture<'_, Result<Verified, Error>> {
     async move { verify::run(&Repository::open(&RealMachine::default(), place)?).await }.boxed()
 }
@@ -166,7 +165,6 @@ pub fn verify(place: &BucketPlace) -> BoxFuture<'_, Result<Verified, Error>> {
 ///
 /// # Errors
 /// If no backup covers `to`, or an object is missing or corrupt. No data directory is left then.
-#[must_use]
 pub fn restore<'a>(
     config: &'a Config,
     place: &'a BucketPlace,
@@ -180,7 +178,6 @@ pub fn restore<'a>(
 ///
 /// # Errors
 /// As [`restore`], or if the table did not exist at that point.
-#[must_use]
 pub fn extract_table<'a>(
     config: &'a Config,
     place: &'a BucketPlace,
@@ -194,7 +191,6 @@ pub fn extract_table<'a>(
 ///
 /// # Errors
 /// If the location is unusable, a snapshot to keep is corrupt, or the newest backup lacks an object.
-#[must_use]
 pub fn prune(
     place: &BucketPlace,
     keep: Retention,

@@ -44,7 +44,7 @@ impl HealthChecker {
         if let Some(fresh) = last.filter(|it| at_ms < it.at_ms + INTERVAL_MS) {
             return Some(fresh.resources);
         }
-        let (id, mut system) = (sysinfo::get_current_pid().ok()?, System::new());
+        let (id, mut system) = (sysinfo::get_current_pid().ok()?, System::new().ok()?);
         let wanted = ProcessRefreshKind::nothing().without_tasks().with_cpu().with_memory();
         system.refresh_processes_specifics(ProcessesToUpdate::Some(&[id]), false, wanted);
         system.refresh_memory();

@@ -25,7 +25,6 @@ impl Node {
     /// # Errors
     /// Without the admin role or a quorum; if the location is unusable or another cluster's; if a
     /// data file cannot be read. Calling it again continues the work.
-    #[must_use]
     pub fn back_up<'a>(&'a self, place: &'a BucketPlace) -> BoxFuture<'a, Result<Created, Error>> {
         async move { self.backup_writer().create(place).await }.boxed()
     }

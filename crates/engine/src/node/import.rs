@@ -29,7 +29,6 @@ impl Node {
     /// # Errors
     /// Without the admin role; [`Error::Import`] if the source cannot be read or does not fit the
     /// table; otherwise as [`Node::append`].
-    #[must_use]
     pub fn import<'a>(
         &'a self,
         caller: &'a Caller,
@@ -43,7 +42,6 @@ impl Node {
     ///
     /// # Errors
     /// As [`Node::import`], for any of the tables.
-    #[must_use]
     pub fn follow_schema<'a>(
         &'a self,
         caller: &'a Caller,

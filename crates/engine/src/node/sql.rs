@@ -100,7 +100,6 @@ impl Node {
     }
 
     /// As [`Self::copied_rows`], in slices that bound the memory of large defaults.
-    #[must_use]
     pub fn copied_batches(
         &self,
         intake: &Intake,

@@ -94,7 +94,6 @@ impl Hold {
     }
 
     /// Returns a stream that drops `rows` when the result is revoked, and fails from then on.
-    #[must_use]
     pub fn guard(&self, rows: Batches) -> Batches {
         let mut state = self.results.state();
         let kept = state.revoker(&self.origin).is_none().then(|| (rows, Waker::noop().clone()));

@@ -13,7 +13,7 @@ pub(crate) fn parse_array(text: &str) -> Option<Vec<Option<String>>> {
             ('{', false) => return None,
             (',', false) => {
                 let is_null = !std::mem::take(&mut was_quoted) && item == "NULL";
-                items.push(Some(std::mem::take(&mut item)).filter(|_| !is_null));
+                items.push((!is_null).then_some(std::mem::take(&mut item)));
             }
             _ => item.push(character),
         }

@@ -19,6 +19,7 @@ pub(super) async fn start(
     address: &Address,
     socket: TcpStream,
 ) -> Result<TlsStream<TcpStream>, Error> {
+    #[expect(deprecated, reason = "ring is the one cryptography provider")]
     let provider = Arc::new(crypto::ring::default_provider());
     let trusted = if Tls::VerifyCa <= address.tls { address.trusted()? } else { Vec::new() };
     let verifier = Verifier {

@@ -89,6 +89,8 @@ impl Located<'_> {
             upper_bound: None,
             minimum_nprobes: probes,
             maximum_nprobes: None,
+            // Lance's default. Only its own query plans read it.
+            search_effort: 0.5,
             ef: Some(ef.max(k)),
             refine_factor: None,
             metric_type: Some(index.metric_type()),

@@ -8,18 +8,17 @@ use alluvium_storage::{BlockHasher, BucketKind};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
-use futures::{StreamExt as _, TryStreamExt as _};
-use object_store::path::Path;
-use object_store::{
+use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _};
+use lance_object_store::path::Path;
+use lance_object_store::{
     Attributes, CopyMode, CopyOptions, Error, GetOptions, GetResult, GetResultPayload, ListResult,
     MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutMultipartOptions,
     PutOptions, PutPayload, PutResult, Result, UploadPart,
 };
 use url::Url;
 
+use super::conversion::{STORE_NAME, lance_error, lance_meta, lance_path, own_path};
 use super::{TableStore, checksum};
-
-const NAME: &str = "LanceTable";
 
 /// Returns the store in the form that Lance takes.
 pub(crate) fn for_lance(store: &Arc<TableStore>) -> Arc<lance_io::object_store::ObjectStore> {
@@ -49,12 +48,16 @@ struct Adapter(Arc<TableStore>);
 
 impl fmt::Display for Adapter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{NAME}({})", self.0.name.directory())
+        write!(f, "{STORE_NAME}({})", self.0.name.directory())
     }
 }
 
 fn not_implemented(operation: &str) -> Error {
-    Error::NotImplemented { operation: operation.to_owned(), implementer: NAME.to_owned() }
+    Error::NotImplemented { operation: operation.to_owned(), implementer: STORE_NAME.to_owned() }
+}
+
+fn written() -> PutResult {
+    PutResult { e_tag: None, version: None, extensions: Default::default() }
 }
 
 #[async_trait]
@@ -68,8 +71,8 @@ impl ObjectStore for Adapter {
         if options.mode != PutMode::Overwrite {
             return Err(not_implemented("conditional put"));
         }
-        self.0.put(key, payload.into()).await?;
-        Ok(PutResult { e_tag: None, version: None })
+        self.0.put(&own_path(key), payload.into()).await.map_err(lance_error)?;
+        Ok(written())
     }
 
     async fn put_multipart_opts(
@@ -77,31 +80,34 @@ impl ObjectStore for Adapter {
         key: &Path,
         _options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
-        let inner = self.0.bucket.upload_outside(&self.0.begin_write(key)?).await?;
-        let (store, key) = (Arc::clone(&self.0), key.clone());
+        let (store, key) = (Arc::clone(&self.0), own_path(key));
+        let own = store.begin_write(&key).map_err(lance_error)?;
+        let inner = store.bucket.upload_outside(&own).await.map_err(lance_error)?;
         Ok(Box::new(Upload { store, key, inner, hasher: checksum::hasher() }))
     }
 
-    async fn get_opts(&self, key: &Path, options: GetOptions) -> Result<GetResult> {
-        let size = self.0.len_bytes(key).await?;
+    async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
+        let key = &own_path(location);
+        let size = self.0.len_bytes(key).await.map_err(lance_error)?;
         // The digest of a deleted object may still be cached.
-        if options.head && self.0.bucket.head(key).await?.is_none() {
+        if options.head && self.0.bucket.head(key).await.map_err(lance_error)?.is_none() {
             return Err(Error::NotFound { path: key.to_string(), source: "it was deleted".into() });
         }
-        let invalid = |source| Error::Generic { store: NAME, source: Box::new(source) };
+        let invalid = |source| Error::Generic { store: STORE_NAME, source: Box::new(source) };
         let range = options.range.map_or(Ok(0..size), |it| it.as_range(size)).map_err(invalid)?;
         let parts = match options.head {
             true => Vec::new(),
-            false => self.0.read(key, std::slice::from_ref(&range)).await?,
+            false => self.0.read(key, std::slice::from_ref(&range)).await.map_err(lance_error)?,
         };
         let payload = GetResultPayload::Stream(stream::iter(parts).map(Ok).boxed());
-        let (location, last_modified) = (key.clone(), Default::default());
+        let (location, last_modified) = (location.clone(), Default::default());
         let meta = ObjectMeta { location, last_modified, size, e_tag: None, version: None };
-        Ok(GetResult { payload, meta, range, attributes: Attributes::default() })
+        let (attributes, extensions) = (Attributes::default(), Default::default());
+        Ok(GetResult { payload, meta, range, attributes, extensions })
     }
 
     async fn get_ranges(&self, key: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        Ok(self.0.read(key, ranges).await?)
+        self.0.read(&own_path(key), ranges).await.map_err(lance_error)
     }
 
     fn delete_stream(
@@ -112,7 +118,7 @@ impl ObjectStore for Adapter {
         let delete = move |key: Path| {
             let store = Arc::clone(&store);
             async move {
-                store.delete(&key).await?;
+                store.delete(&own_path(&key)).await.map_err(lance_error)?;
                 Ok(key)
             }
         };
@@ -121,24 +127,24 @@ impl ObjectStore for Adapter {
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
         let bucket = self.0.bucket.clone();
-        let prefix = prefix.cloned().unwrap_or_else(|| self.0.name.directory());
+        let prefix = prefix.map_or_else(|| self.0.name.directory(), own_path);
         let listed = async move {
-            let objects = bucket.list_objects(&prefix).await?;
-            Ok::<_, Error>(stream::iter(objects).map(Ok))
+            let objects = bucket.list_objects(&prefix).await.map_err(lance_error)?;
+            Ok::<_, Error>(stream::iter(objects).map(lance_meta).map(Ok))
         };
         stream::once(listed).try_flatten().boxed()
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        let prefix = prefix.cloned().unwrap_or_else(|| self.0.name.directory());
+        let prefix = prefix.cloned().unwrap_or_else(|| lance_path(&self.0.name.directory()));
         let depth = prefix.parts().count() + 1;
-        let listed = self.0.bucket.list_objects(&prefix).await?;
+        let listed = self.list(Some(&prefix)).try_collect::<Vec<_>>().await?;
         let (objects, nested): (Vec<_>, Vec<_>) =
             listed.into_iter().partition(|meta| meta.location.parts().count() == depth);
         let mut common_prefixes: Vec<Path> =
             nested.iter().map(|meta| meta.location.parts().take(depth).collect()).collect();
         common_prefixes.dedup();
-        Ok(ListResult { common_prefixes, objects })
+        Ok(ListResult { common_prefixes, objects, extensions: Default::default() })
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
@@ -146,7 +152,7 @@ impl ObjectStore for Adapter {
             return Err(not_implemented("conditional copy"));
         }
         let object = self.get(from).await?.bytes().await?;
-        Ok(self.0.put(to, object).await?)
+        self.0.put(&own_path(to), object).await.map_err(lance_error)
     }
 }
 
@@ -154,8 +160,8 @@ impl ObjectStore for Adapter {
 #[derive(Debug)]
 struct Upload {
     store: Arc<TableStore>,
-    key: Path,
-    inner: Box<dyn MultipartUpload>,
+    key: object_store::path::Path,
+    inner: Box<dyn object_store::MultipartUpload>,
     hasher: BlockHasher,
 }
 
@@ -165,16 +171,17 @@ impl MultipartUpload for Upload {
         for chunk in &payload {
             self.hasher.update(chunk);
         }
-        self.inner.put_part(payload)
+        self.inner.put_part(payload.into_iter().collect()).map_err(lance_error).boxed()
     }
 
     async fn complete(&mut self) -> Result<PutResult> {
-        let result = self.inner.complete().await?;
-        self.store.finish_write(&self.key, std::mem::take(&mut self.hasher).finish()).await?;
-        Ok(result)
+        self.inner.complete().await.map_err(lance_error)?;
+        let digest = std::mem::take(&mut self.hasher).finish();
+        self.store.finish_write(&self.key, digest).await.map_err(lance_error)?;
+        Ok(written())
     }
 
     async fn abort(&mut self) -> Result<()> {
-        self.inner.abort().await
+        self.inner.abort().await.map_err(lance_error)
     }
 }

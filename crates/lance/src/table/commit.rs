@@ -181,7 +181,8 @@ impl Table {
         hidden: &RoaringBitmap,
         read_version: u64,
     ) -> Result<(), LanceError> {
-        let (directory, objects) = (self.store.name.directory(), store::for_lance(&self.store));
+        let (directory, objects) =
+            (store::lance_path(&self.store.name.directory()), store::for_lance(&self.store));
         let hidden = hidden.clone().into();
         let written = write_deletion_file(&directory, fragment.id, read_version, &hidden, &objects);
         fragment.deletion_file = written.await.map_err(library)?;

@@ -60,7 +60,7 @@ impl Table {
     fn keys_of(&self, stored: &StoredManifest) -> BTreeSet<Path> {
         let name = &self.store.name;
         let objects = stored.needed(name).into_iter().flat_map(|it| [name.digest(&it.key), it.key]);
-        objects.chain([stored.location.path.clone()]).collect()
+        objects.chain([name.manifest(stored.version())]).collect()
     }
 
     /// Returns the keys of the older versions that stay. `opened` runs from the oldest version that
@@ -101,7 +101,8 @@ impl Table {
         &Retention { now_ms, grace_ms, .. }: &Retention,
     ) -> Result<u64, LanceError> {
         let (bucket, name) = (&self.store.bucket, &self.store.name);
-        let committed = listing.find(&newest.location.path).await?.map(|it| it.last_modified);
+        let committed =
+            listing.find(&name.manifest(newest.version())).await?.map(|it| it.last_modified);
         let older = listing.versions().into_iter().filter(|version| *version < newest.version());
         let mut manifests: Vec<Path> = older.map(|version| name.manifest(version)).collect();
         manifests.retain(|key| !kept.contains(key));

@@ -16,16 +16,17 @@ use lance_core::datatypes::Schema;
 use lance_file::format::{MAGIC, MAJOR_VERSION, MINOR_VERSION};
 use lance_io::object_store::ObjectStore;
 use lance_io::traits::{WriteExt as _, Writer};
+use lance_object_store::ObjectStoreExt as _;
 use lance_table::feature_flags::apply_feature_flags;
 use lance_table::format::{DataFile, DataStorageFormat, Fragment, IndexMetadata, Manifest, pb};
 use lance_table::io::commit::{ManifestLocation, ManifestNamingScheme};
 use lance_table::io::manifest::{read_manifest, read_manifest_indexes, write_manifest};
-use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use tokio::io::AsyncWriteExt as _;
 use uuid::Uuid;
 
 use crate::store::checksum::{HEADER_BYTES, with_header};
+use crate::store::lance_path;
 use crate::twin::name_of;
 use crate::twin::recipe::FILE_VERSION;
 
@@ -105,7 +106,7 @@ impl Draft {
         apply_feature_flags(&mut manifest, has_stable_row_ids, has_no_transaction_file)?;
         manifest.writer_feature_flags |= READ_ONLY_FLAG;
 
-        let memory = ObjectStore::memory();
+        let (memory, key) = (ObjectStore::memory(), &lance_path(key));
         let mut writer = memory.create(key).await?;
         writer.write_all(&[0; HEADER_BYTES]).await?;
         let mut indices = self.indices;
@@ -131,9 +132,11 @@ impl StoredManifest {
         object: Bytes,
     ) -> Result<Option<Self>, LanceError> {
         let Some(header) = object.get(..HEADER_BYTES).map(<[u8]>::to_vec) else { return Ok(None) };
+        let key = &lance_path(key);
         let (path, size) = (key.clone(), Some(object.len() as u64));
         let naming_scheme = ManifestNamingScheme::V2;
-        let location = ManifestLocation { version, path, size, naming_scheme, e_tag: None };
+        let location =
+            ManifestLocation { version, path, size, naming_scheme, e_tag: None, identity: None };
         let memory = ObjectStore::memory();
         let read = async {
             memory.inner.put(key, object.into()).await.ok()?;

@@ -12,6 +12,7 @@ use lance::dataset::builder::DatasetBuilder;
 use lance::session::Session;
 use lance_io::object_store::ObjectStore;
 use lance_io::scheduler::{ScanScheduler, SchedulerConfig};
+use lance_object_store::path::Path as LancePath;
 use lance_table::format::{Fragment, IndexMetadata, Manifest, Transaction};
 use lance_table::io::commit::{
     CommitError, CommitHandler, ManifestLocation, ManifestNamingScheme, ManifestWriter,
@@ -24,7 +25,7 @@ use tokio::sync::OnceCell;
 use super::manifest::{StoredManifest, deletion_key, index_files};
 use crate::error::{catch_panic, library};
 use crate::index::pool::Pools;
-use crate::store::{self, TableStore};
+use crate::store::{self, TableStore, lance_path};
 
 /// While a snapshot lives, this node's garbage collection keeps its version.
 #[derive(Debug)]
@@ -174,7 +175,7 @@ impl Snapshot {
             namespace,
             Some(self.stored.version()),
             store::for_lance(&store),
-            store.name.directory(),
+            lance_path(&store.name.directory()),
             Arc::new(ReadOnly(self.stored.location.clone())),
             None,
             None,
@@ -193,7 +194,7 @@ pub(super) async fn read_hidden(
     else {
         return Ok(Some(RoaringBitmap::new()));
     };
-    let (directory, objects) = (store.name.directory(), store::for_lance(store));
+    let (directory, objects) = (lance_path(&store.name.directory()), store::for_lance(store));
     match read_deletion_file(fragment.id, file, &directory, &objects).await {
         Ok(hidden) => Ok(Some(RoaringBitmap::from(&hidden))),
         Err(_) if store.is_corrupt(&key) => Ok(None),
@@ -209,7 +210,7 @@ struct ReadOnly(ManifestLocation);
 impl CommitHandler for ReadOnly {
     async fn resolve_latest_location(
         &self,
-        _base: &Path,
+        _base: &LancePath,
         _store: &ObjectStore,
     ) -> lance::Result<ManifestLocation> {
         Ok(self.0.clone())
@@ -217,9 +218,9 @@ impl CommitHandler for ReadOnly {
 
     async fn resolve_version_location(
         &self,
-        _base: &Path,
+        _base: &LancePath,
         version: u64,
-        _store: &dyn object_store::ObjectStore,
+        _store: &dyn lance_object_store::ObjectStore,
     ) -> lance::Result<ManifestLocation> {
         match version == self.0.version {
             true => Ok(self.0.clone()),
@@ -231,7 +232,7 @@ impl CommitHandler for ReadOnly {
         &self,
         _manifest: &mut Manifest,
         _indices: Option<Vec<IndexMetadata>>,
-        _base: &Path,
+        _base: &LancePath,
         _store: &ObjectStore,
         _writer: ManifestWriter,
         _naming_scheme: ManifestNamingScheme,

@@ -148,7 +148,7 @@ impl Run {
     }
 
     async fn tick(run: Weak<Self>) {
-        for count in 1_u64.. {
+        for count in 1..=u64::MAX {
             tokio::time::sleep(REPORT_EVERY).await;
             let Some(run) = run.upgrade() else { continue };
             run.report();

@@ -65,7 +65,6 @@ impl QueryEngine {
     }
 
     /// Serves a request of another node, which the caller has authenticated.
-    #[must_use]
     pub fn serve(&self, request: Request) -> BoxFuture<'static, Response> {
         let engine = self.clone();
         Box::pin(async move { engine.route(request).await.unwrap_or_else(Status::into_http) })

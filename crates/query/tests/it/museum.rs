@@ -26,8 +26,7 @@ async fn faulty(table: Table) -> (Lake, DatasetKey, Switches) {
     let (on, skip) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let switches = Switches { on: Arc::clone(&on), skip: Arc::clone(&skip) };
     let before = move |read| {
-        let skipped =
-            || skip.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
+        let skipped = || skip.try_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
         match read == table && on.load(Ordering::SeqCst) && skipped().is_err() {
             true => Err(ViewError::Read {
                 table,

@@ -236,7 +236,7 @@ impl<'a> Relations<'a> {
         keys: &[alluvium_sql::Expr],
     ) -> PlanResult<LogicalPlan> {
         let LogicalPlan::Join(join) = &mut plan else { return Ok(plan) };
-        for ((left, right), pair) in join.on.iter_mut().zip(keys.chunks_exact(2)) {
+        for ((left, right), pair) in join.on.iter_mut().zip(keys.as_chunks::<2>().0) {
             for ((side, input), key) in
                 [(left, &join.left), (right, &join.right)].into_iter().zip(pair)
             {

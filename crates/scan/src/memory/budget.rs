@@ -129,7 +129,7 @@ impl MemoryPool for BudgetedPool {
         let limit = budget.unwrap_or(usize::MAX);
         // The lock covers only this query, so the check and the addition must be one operation.
         let within = |all: usize| all.checked_add(bytes).filter(|all| *all <= limit);
-        if RESERVED_BY_ALL.fetch_update(Ordering::Relaxed, Ordering::Relaxed, within).is_err() {
+        if RESERVED_BY_ALL.try_update(Ordering::Relaxed, Ordering::Relaxed, within).is_err() {
             return Err(DataFusionError::ResourcesExhausted(format!(
                 "the running queries have used their {limit} bytes of --memory"
             )));

@@ -40,7 +40,6 @@ struct Block {
 
 impl Calls {
     /// Runs statements as the result is read. Each may take `limit`.
-    #[must_use]
     pub fn run_statements(
         requests: Requests,
         limit: Duration,

@@ -57,7 +57,8 @@ impl Binder<'_> {
                 .skip(1)
                 .step_by(2)
                 .all(|it| it.kind == Kind::Unnest && it.args[0].function().starts_with("json"))
-            && let Some(nth) = row.args.chunks_exact(2).position(|it| it[0].as_text() == Some(name))
+            && let Some(nth) =
+                row.args.as_chunks::<2>().0.iter().position(|it| it[0].as_text() == Some(name))
         {
             return row.args.remove(2 * nth + 1);
         }

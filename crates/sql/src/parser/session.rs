@@ -317,7 +317,7 @@ fn of_set(set: Set) -> Result<Control, Error> {
         }
         Set::SetTimeZone { value: zone, local: is_local } => {
             let is_default = is_keyword(&zone, "default") || is_keyword(&zone, "local");
-            let value = Some(value(&zone)?).filter(|_| !is_default);
+            let value = (!is_default).then_some(value(&zone)?);
             Ok(Control::Set { name: "timezone".to_owned(), value, is_local })
         }
         Set::SetNames { charset_name, .. } => {

@@ -219,7 +219,9 @@ impl Types<'_> {
             }
             ("named_struct", all) => {
                 let name = |pair: &[Value]| pair[0].string().unwrap_or_default().to_owned();
-                SqlType::Row(all.chunks_exact(2).map(|it| (name(it), it[1].resolved())).collect())
+                SqlType::Row(
+                    all.as_chunks::<2>().0.iter().map(|it| (name(it), it[1].resolved())).collect(),
+                )
             }
             ("get_field", [row, _]) if matches!(row.own, SqlType::Row(_)) => {
                 return self.subscript(std::mem::take(args)).map(Some);

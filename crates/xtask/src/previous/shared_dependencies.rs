@@ -1,11 +1,12 @@
-//! The lock file and the extra workspace member with which a release reuses our compiled
-//! dependencies.
+//! The lock file and the extra workspace member with which a release reuses the compiled
+//! dependencies of the newest release.
 //!
 //! Cargo reuses a dependency only at the same version and with the same features. A release keeps
 //! its own versions, because they decide how it encodes files and messages. DataFusion's crates
-//! encode neither, so they get our versions if those are compatible.
+//! encode neither, so they get the newest release's versions if those are compatible.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use anyhow::Result;
 
@@ -14,11 +15,11 @@ use crate::child;
 const PACKAGE: &str = "[[package]]\n";
 const MEMBER: &str = "[package]\nname = \"alluvium-features\"\nedition = \"2024\"\n";
 
-/// Returns the lock file `released`, with the packages of `ours` for which it has no compatible
+/// Returns the lock file `released`, with the packages of `newest` for which it has no compatible
 /// version. Cargo removes those that it does not need.
-pub(super) fn merge_locks(ours: &str, released: &str) -> String {
+pub(super) fn merge_locks(newest: &str, released: &str) -> String {
     let mut merged = BTreeMap::new();
-    for (name, version, entry) in packages(ours) {
+    for (name, version, entry) in packages(newest) {
         merged.insert((name, series(version)), (version, entry));
     }
     for (name, version, entry) in packages(released) {
@@ -27,7 +28,7 @@ pub(super) fn merge_locks(ours: &str, released: &str) -> String {
             *kept = (version, entry);
         }
     }
-    let header = ours.split(PACKAGE).take(1);
+    let header = newest.split(PACKAGE).take(1);
     header.chain(merged.values().map(|(_, entry)| *entry)).collect::<Vec<_>>().join(PACKAGE)
 }
 
@@ -39,13 +40,14 @@ pub(super) fn unlocked(merged: &str, resolved: &str) -> Vec<String> {
     versions(resolved).difference(&versions(merged)).cloned().collect()
 }
 
-/// Returns the manifest of a package that enables our features of the dependencies in `lock`. It is
-/// never compiled: `--workspace` unifies the features of all members.
-pub(super) fn features_manifest(lock: &str) -> Result<String> {
+/// Returns the manifest of a package that enables `workspace`'s features of the dependencies in
+/// `lock`. It is never compiled: `--workspace` unifies the features of all members.
+pub(super) fn features_manifest(workspace: &Path, lock: &str) -> Result<String> {
     let mut manifest = MEMBER.to_owned();
     for (edges, table) in [("normal", "dependencies"), ("build", "build-dependencies")] {
         let mut tree = child::cargo(&["tree", "--workspace", "--depth=1", "--no-dedupe"])?;
         tree.args(["--locked", "--prefix=none", "--format={p} {f}", "--edges", edges]);
+        tree.arg("--manifest-path").arg(workspace.join("Cargo.toml"));
         manifest += &format!("[{table}]\n{}", requirements(&child::output(&mut tree)?, lock));
     }
     Ok(manifest)
@@ -94,14 +96,14 @@ mod tests {
 
     #[test]
     fn a_release_keeps_its_versions_except_of_a_compatible_datafusion() {
-        for (ours, released, merged) in [
+        for (newest, released, merged) in [
             ("lance@11.0.0 parquet@58.5.0", "parquet@58.4.0", "lance@11.0.0 parquet@58.4.0"),
             ("openraft@0.10.2", "openraft@0.10.0-alpha.37", "openraft@0.10.0-alpha.37"),
             ("phf@0.12.1", "phf@0.11.3", "phf@0.11.3 phf@0.12.1"),
             ("datafusion@54.2.0", "datafusion@54.1.0", "datafusion@54.2.0"),
             ("datafusion@56.0.0", "datafusion@54.1.0", "datafusion@54.1.0 datafusion@56.0.0"),
         ] {
-            assert_eq!(merge_locks(&lock(ours), &lock(released)), lock(merged));
+            assert_eq!(merge_locks(&lock(newest), &lock(released)), lock(merged));
         }
     }
 
@@ -112,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn features_are_enabled_only_for_packages_at_our_version() {
+    fn features_are_enabled_only_for_packages_at_the_same_version() {
         let tree = "ours v0.1.0 (/a) \na v1.0.0+c x,y\n\na v1.0.0+c x,y\nb v2.0.0 (proc-macro) \nc v3.1.0 z\n";
         assert_eq!(
             requirements(tree, &lock("a@1.0.0+c b@2.0.0 c@3.0.0")),

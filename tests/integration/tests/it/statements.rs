@@ -176,7 +176,6 @@ async fn returned_rows_are_seen_before_they_are_written_and_can_be_refused() {
     let shown = pretty_format_batches(&rows.batches).expect("prints").to_string();
     assert_eq!(shown, "+-----+\n| sum |\n+-----+\n| 11  |\n| 22  |\n+-----+");
     // Whoever cannot take them has nothing written.
-    #[expect(clippy::result_large_err, reason = "the engine takes its own error")]
     let refuse = |rows: &Returned| {
         let value = rows.batches.iter().map(|batch| batch.num_rows() as u64).sum();
         Err(Error::TooLarge { what: "it", value, limit: 0 })

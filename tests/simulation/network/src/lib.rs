@@ -25,7 +25,6 @@ pub use repair::repair;
 pub use wire::{Lane, Listener, Packet, Payload, Question, Wire};
 
 /// Starts a node whose peers are on a wire.
-#[must_use]
 pub fn start(
     config: RaftConfig,
     log: WalHandle,

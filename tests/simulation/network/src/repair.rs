@@ -23,7 +23,6 @@ use crate::wire::{Listener, Payload, Wire};
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// Repairs the log of a node that does not run. Others may ask for what is in `remains` as soon as there is something.
-#[must_use]
 pub fn repair<P: LogPlaces + 'static>(
     log: DamagedLog,
     places: P,

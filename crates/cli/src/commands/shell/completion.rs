@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use arrow::array::AsArray as _;
 use reedline::{
-    ColumnarMenu, Completer, Emacs, KeyCode, KeyModifiers, MenuBuilder as _, Reedline,
-    ReedlineEvent, ReedlineMenu, Span, Suggestion, default_emacs_keybindings,
+    ColumnarMenu, Completer, CompletionResult, Emacs, KeyCode, KeyModifiers, MenuBuilder as _,
+    Reedline, ReedlineEvent, ReedlineMenu, Span, Suggestion, default_emacs_keybindings,
 };
 use tokio::sync::watch;
 
@@ -97,7 +97,7 @@ fn quoted(name: &str) -> String {
 }
 
 impl Completer for Words {
-    fn complete(&mut self, line: &str, end: usize) -> Vec<Suggestion> {
+    fn complete(&mut self, line: &str, end: usize) -> CompletionResult {
         let word = line[..end]
             .rsplit(|it: char| !it.is_alphanumeric() && !"_.\"".contains(it))
             .next()
@@ -120,10 +120,10 @@ impl Completer for Words {
                 .map(|value| Suggestion { value, span, ..Suggestion::default() })
                 .collect()
         };
-        match (matching(word), word.rsplit_once('.')) {
+        CompletionResult::fresh(match (matching(word), word.rsplit_once('.')) {
             // A column after an alias.
             (none, Some((_, last))) if none.is_empty() => matching(last),
             (found, _) => found,
-        }
+        })
     }
 }

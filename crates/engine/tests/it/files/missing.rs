@@ -1,7 +1,5 @@
 //! The incremental search for missing data files.
 
-#![expect(clippy::result_large_err, reason = "the functions under test return this error")]
-
 use std::cell::RefCell;
 
 use alluvium_engine::Error;

@@ -1,7 +1,5 @@
 //! The identity and the lock of a data directory.
 
-#![expect(clippy::result_large_err, reason = "the functions under test return this error")]
-
 use std::path::Path;
 
 use alluvium_engine::internals::{

@@ -32,7 +32,7 @@ pub(in crate::library) const FUNCTIONS: Scalars = &[
     }),
     // A row, as the name and the value of each field.
     ("json_of_row(any?...) json", |call| {
-        let fields = arguments(call)?.chunks_exact(2);
+        let fields = arguments(call)?.as_chunks::<2>().0.iter();
         let fields =
             fields.map(|it| format!("{}:{}", json_string(&it[0].to_string()), encoded(&it[1])));
         Ok(format!("{{{}}}", Vec::from_iter(fields).join(",")).into())

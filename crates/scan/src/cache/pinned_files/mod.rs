@@ -281,7 +281,7 @@ impl Reservation {
     /// Reserves `bytes`, unless that would exceed the limit.
     pub fn take(loads: &Arc<Loads>, bytes: u64) -> Option<Self> {
         let with = |held: u64| held.checked_add(bytes).filter(|all| *all <= loads.limit_bytes);
-        let taken = loads.held_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, with);
+        let taken = loads.held_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, with);
         taken.ok().map(|_before| Self { loads: Arc::clone(loads), bytes })
     }
 }

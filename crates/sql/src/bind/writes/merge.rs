@@ -59,7 +59,7 @@ impl Arms {
     /// Returns conditions of which each row with an action satisfies one, if there are safe ones.
     fn conditions(&self) -> Option<Vec<Expr>> {
         let does_nothing = |number: &Expr| *number == Expr::integer(0);
-        let arms = self.conditional.chunks_exact(2).filter(|arm| !does_nothing(&arm[1]));
+        let arms = self.conditional.as_chunks::<2>().0.iter().filter(|arm| !does_nothing(&arm[1]));
         let all = arms.map(|arm| is_comparison(&arm[0]).then(|| arm[0].clone())).collect();
         if self.otherwise.as_ref().is_none_or(does_nothing) { all } else { None }
     }
