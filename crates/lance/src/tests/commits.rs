@@ -37,9 +37,13 @@ async fn another_reader_sees_the_live_rows_and_the_log_index_and_cannot_append()
     let rows = RecordBatchIterator::new([Ok(id_rows(7..8))], id_rows(0..0).schema());
     let refused = Box::pin(dataset.append(rows, None)).await.unwrap_err();
     assert!(refused.to_string().contains("cannot be written"), "{refused}");
+    let refused = Box::pin(dataset.delete("id = 4")).await.unwrap_err();
+    assert!(refused.to_string().contains("cannot be written"), "{refused}");
 
-    // Lance does not check the writer flags of a delete.
-    Box::pin(dataset.delete("id = 4")).await.unwrap();
+    // Lance 11 ignores the writer flags in a delete, and commits a manifest without our header.
+    let newest = fixture.bucket.get(&fixture.name.manifest(2)).await.unwrap().unwrap();
+    let foreign = newest.slice(crate::store::checksum::HEADER_BYTES..);
+    fixture.overwrite(&fixture.name.manifest(3), foreign).await;
     assert_eq!(fixture.table.state().await.unwrap().corrupt.len(), 1);
     fixture.commit_ids(9, &[(first, &[1]), (second, &[])]).await;
     assert_eq!(ids_of(&open().await.unwrap()).await, [0, 2, 3, 4, 5]);
