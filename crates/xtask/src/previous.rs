@@ -31,6 +31,9 @@ default-features = false
 [dependencies.lz4-sys]
 version = "1"
 "#;
+/// What the third release's engine needs to compile with Rust 1.100.
+const ENGINE_ROOT: &str = "crates/engine/src/lib.rs";
+const RECURSION_LIMIT: &str = "#![recursion_limit = \"256\"]\n";
 /// Programs that use the stable Rust API. They must compile against the second release too.
 const API_PROGRAMS: &str = "tests/integration/tests/it/api";
 /// Where they are compiled in a checkout of that release, and the root of that example.
@@ -84,8 +87,9 @@ fn build_third_release() -> Result<()> {
     if kept_binary(THIRD_RELEASE)?.exists() {
         return Ok(());
     }
-    build_release(&Worktree::of_release(THIRD_RELEASE)?, THIRD_RELEASE, &[])
-        .with_context(|| format!("build {THIRD_RELEASE}"))
+    let tree = Worktree::of_release(THIRD_RELEASE)?;
+    tree.write(ENGINE_ROOT, &(RECURSION_LIMIT.to_owned() + &tree.read(ENGINE_ROOT)?))?;
+    build_release(&tree, THIRD_RELEASE, &[]).with_context(|| format!("build {THIRD_RELEASE}"))
 }
 
 /// Builds a release's binary and `targets` in our target directory, with our flags and profiles
