@@ -32,6 +32,7 @@ mod mask;
 pub(crate) mod name;
 pub(crate) mod pool;
 mod rows;
+mod stop_words;
 mod text;
 mod vector;
 

@@ -10,6 +10,7 @@ use lance_index::scalar::inverted::document_tokenizer::LanceTokenizer;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
+use super::stop_words;
 use crate::error::library;
 
 /// The accents that remain after folding, because they have no precomposed letter.
@@ -23,19 +24,23 @@ fn usual_width(character: char) -> char {
     }
 }
 
-/// Returns the parameters of export segments, which must stay those of release 356b83f5.
+/// Returns the parameters of export segments, which must give the words of release 356b83f5.
 pub(super) fn standard_params(language: &str) -> Result<InvertedIndexParams, LanceError> {
     let params = InvertedIndexParams::default().with_position(false);
     if language == "simple" {
         return Ok(params.stem(false).remove_stop_words(false));
     }
     let (initial, rest) = language.split_at_checked(1).unwrap_or_default();
+    let params = params.custom_stop_words(stop_words::of(language));
     params.language(&(initial.to_uppercase() + rest)).map_err(library)
 }
 
 /// Returns the second stage. ICU has dictionaries for the scripts that are written without spaces.
 pub(super) fn segment_params(language: &str) -> Result<InvertedIndexParams, LanceError> {
-    Ok(standard_params(language)?.base_tokenizer("icu".to_owned()).remove_stop_words(false))
+    Ok(standard_params(language)?
+        .base_tokenizer("icu".to_owned())
+        .remove_stop_words(false)
+        .custom_stop_words(None))
 }
 
 pub(crate) fn tokenizer(language: &str) -> Result<Box<dyn Tokenizer>, LanceError> {
