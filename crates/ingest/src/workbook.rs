@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor, Read as _};
 
-use calamine::{Data, ExcelDateTime, Reader as _, SheetType, SheetVisible, Sheets};
+use calamine::{CellErrorType, Data, ExcelDateTime, Reader as _, SheetType, SheetVisible, Sheets};
 use chrono::{Datelike as _, Days, NaiveTime};
 
 use crate::limits::{RECEIVED_SHEET_BYTES_MAX, RECEIVED_STYLES_BYTES_MAX, SHEET_BYTES_MAX};
@@ -205,7 +205,7 @@ fn checked(bytes: usize, limit: usize) -> Result<usize, String> {
 
 fn text_of(value: &Data) -> String {
     match value {
-        Data::String(text) if !text.is_empty() => {
+        Data::String(text) | Data::Error(CellErrorType::Other(text)) if !text.is_empty() => {
             format!("\"{}\"", text.replace('"', "\"\""))
         }
         // Without an exponent it would be read as an integer that is too long for its type.
@@ -250,4 +250,15 @@ fn time_text(time: &ExcelDateTime) -> Option<String> {
     // Excel has no earlier dates, and the programs that write them do not count its 1900-02-29.
     let time = time.checked_sub_days(Days::new((time.year() < 1900).into()))?;
     Some(if time.time() == NaiveTime::MIN { time.date().to_string() } else { time.to_string() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CellErrorType, Data, text_of};
+
+    #[test]
+    fn the_text_of_an_unknown_error_is_quoted() {
+        let cell = Data::Error(CellErrorType::Other("a, \"b\"".to_owned()));
+        assert_eq!(text_of(&cell), r#""a, ""b""""#);
+    }
 }
