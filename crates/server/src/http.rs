@@ -11,7 +11,7 @@ use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams, Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, Method, StatusCode};
-use axum::middleware::from_fn_with_state;
+use axum::middleware::{from_fn_with_state, map_request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::on;
 use futures::future::BoxFuture;
@@ -91,6 +91,7 @@ pub(crate) fn routes(feeds: Feeds, origins: Arc<OriginPolicy>) -> Router {
         .method_not_allowed_fallback(other_method)
         .fallback(no_route)
         .layer(CompressionLayer::new())
+        .layer(map_request(middleware::keep_named_encodings))
         .layer(from_fn_with_state(state.clone(), middleware::enter))
         .with_state(state)
 }

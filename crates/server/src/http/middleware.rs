@@ -5,7 +5,9 @@ use alluvium_listen::OpenCall;
 use alluvium_stdx::Prng;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::{Request, State};
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{
+    ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -66,6 +68,21 @@ pub(super) async fn enter(State(state): State<AppState>, request: Request, next:
         Some(open) => open.until_sent(response).map(Body::new),
         None => response,
     }
+}
+
+/// Removes the wildcard and the refused encodings from `Accept-Encoding`. A response is compressed
+/// only in a named encoding, and a write that has committed never gets the status 406.
+pub(super) async fn keep_named_encodings(mut request: Request) -> Request {
+    let is_kept = |entry: &&str| {
+        let (name, weight) = entry.split_once(';').unwrap_or((entry, ""));
+        let weight = weight.split_once('=').and_then(|(_, it)| it.trim().parse::<f32>().ok());
+        name.trim() != "*" && weight != Some(0.0)
+    };
+    let headers = request.headers_mut();
+    let values = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|it| it.to_str().ok());
+    let kept = Vec::from_iter(values.flat_map(|it| it.split(',')).filter(is_kept)).join(",");
+    headers.insert(ACCEPT_ENCODING, kept.try_into().expect("these are parts of header values"));
+    request
 }
 
 /// Delays the error of a streamed body, because the transport then discards what it has buffered,

@@ -545,3 +545,17 @@ async fn uploaded_text_is_detected_and_parameters_settle_what_is_ambiguous() {
     .await;
     assert_eq!(lake.rows().await, expect(&[("Köln", 1_234)]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_succeeds_uncompressed_if_no_encoding_of_ours_is_named() {
+    let lake = Lake::keyed().await;
+    with_http(&lake, async |http| {
+        let write = json!({ "sql": "CREATE TABLE IF NOT EXISTS other (id BIGINT)" });
+        for encodings in ["*", "*;q=0", "br, identity; q=0.0", "gzip;q=0, *"] {
+            let headers = [("accept-encoding", encodings)];
+            let done = http.post_with("/query/execute", &headers, &write).await;
+            assert_eq!((done.status, done.header("content-encoding")), (200, None), "{encodings}");
+        }
+    })
+    .await;
+}
