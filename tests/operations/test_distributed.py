@@ -162,8 +162,11 @@ def test_the_workers_stop_with_their_query(cluster, end):
     options = "-c statement_timeout=15s" * (end == "timeout")
     with node.connect(options=options) as client, ThreadPoolExecutor() as pool:
         result = pool.submit(client.execute, ENDLESS)
-        wait_for(lambda: is_working(first) and is_working(third))
-        wait_for(lambda: "node 3" in str(node.rows("SELECT nodes FROM system.queries")))
+        wait_for(lambda: [events(it, "worked") for it in (first, third)], [1, 1])
+        # The timeout may end the query before a poll sees it.
+        if end != "timeout":
+            assert is_working(first) and is_working(third)
+            wait_for(lambda: "node 3" in str(node.rows("SELECT nodes FROM system.queries")))
         {"cancel": client.cancel, "kill": node.kill, "timeout": int}[end]()
         assert isinstance(result.exception(), psycopg.Error)
     wait_for(lambda: first.is_idle() and third.is_idle())

@@ -167,10 +167,13 @@ impl Coordinator {
             let started = timeout(REPLY_TIMEOUT, worker.start(&ids)).await;
             let started =
                 started.unwrap_or_else(|late| Err(Status::deadline_exceeded(late.to_string())));
-            started.map_err(|status| Error::Worker {
+            let share = started.map_err(|status| Error::Worker {
                 node: worker.node,
                 reason: status.message().to_owned(),
-            })
+            })?;
+            // Later reports wait for the query's threads, which may stay busy for long.
+            self.scope.stats.shares().insert(worker.node, share);
+            Ok::<_, Error>(())
         });
         future::try_join_all(starts).await?;
         self.hub.count("coordinated");

@@ -3,7 +3,7 @@
 //! | coordinator | member |
 //! |---|---|
 //! | an [`Offer`] | the fingerprint of its plan |
-//! | the nodes of the query | its [`Share`](alluvium_scan::stats::Share): at once, and then periodically |
+//! | the nodes of the query | its [`Share`]: at once, and then periodically |
 //! | the end of the request | its final share |
 //!
 //! The member works on the query for as long as the call is open.
@@ -16,6 +16,7 @@ use futures::channel::mpsc;
 use tonic::{Status, Streaming};
 
 use alluvium_scan::memory::batch_split::{PARTITION_BYTES, batch_rows};
+use alluvium_scan::stats::Share;
 use alluvium_sql::parser::Literal;
 use alluvium_types::{LogIndex, Rights, UserName, codec};
 
@@ -103,11 +104,11 @@ impl Enlisted {
         Ok(Self { node, fingerprint: receive(&mut responses).await?, requests, responses })
     }
 
-    /// Returns once the member accepts the stages of the query.
-    pub(super) async fn start(&mut self, nodes: &[u64]) -> Result<(), Status> {
+    /// Returns the member's first share, once it accepts the stages of the query.
+    pub(super) async fn start(&mut self, nodes: &[u64]) -> Result<Share, Status> {
         self.requests
             .try_send(encode(&nodes)?)
             .map_err(|error| Status::unavailable(error.to_string()))?;
-        receive::<alluvium_scan::stats::Share>(&mut self.responses).await.map(drop)
+        receive(&mut self.responses).await
     }
 }
