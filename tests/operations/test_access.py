@@ -128,9 +128,10 @@ def test_oidc_tokens_are_verified_and_mapped(serve, mock):
     node.cli("user", "add", "ada", "--role", "reader")
     assert status(node, token(), "CREATE TABLE t (id int)") == 403
     wrong = [{"key": "b"}, {"alg": "none"}, {"alg": "HS256"}, {"sub": "admin"}, {"nbf": 2**33}]
-    wrong += [{"nbf": "soon"}, {"aud": ["other"]}, {"exp": time.time() - 60}]
+    wrong += [{"nbf": "soon"}, {"nbf": str(2**33)}, {"aud": ["other"]}, {"exp": time.time() - 60}]
     wrong += [{name: it} for name in ("iss", "aud", "exp") for it in (None, "other", 1)]
     assert [it for it in wrong if status(node, token(**it)) != 401] == []
+    assert status(node, token(nbf="123")) == 200
     published[:] = ["b"]
     wait_for(lambda: status(node, token("b", "b")), 200)
     assert status(node, token()) == 401

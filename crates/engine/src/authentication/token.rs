@@ -81,7 +81,9 @@ pub(super) fn check_claims(
     };
     let now = jsonwebtoken::get_current_timestamp() as f64;
     let expiry = claims["exp"].as_f64().ok_or("it has no expiry time")?;
-    let start = if claims["nbf"].is_null() { Some(now) } else { claims["nbf"].as_f64() };
+    // Some issuers quote the number.
+    let number = |it: &Value| it.as_f64().or_else(|| it.as_str()?.parse().ok());
+    let start = if claims["nbf"].is_null() { Some(now) } else { number(&claims["nbf"]) };
     let start = start.ok_or("its start time is malformed")?;
     let checks = [
         (has("iss", issuer), "it is from another issuer"),
