@@ -187,3 +187,4 @@ def test_oidc_tokens_of_every_algorithm_are_verified(serve, mock):
         assert status(node, token(header, sign)) == 200, alg
         assert status(node, token(header, sign, b"x")) == 401, alg
     assert status(node, token(header | {"crit": ["unknown"]}, sign)) == 401
+    assert status(node, token(header | {"nonce": 7, "other": {"a": 1}}, sign)) == 200

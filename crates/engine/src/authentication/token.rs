@@ -1,19 +1,30 @@
 //! Verification of a JSON Web Token.
 //!
-//! `jsonwebtoken` only parses here. Its verification needs a cryptography provider for the whole
+//! `jsonwebtoken` only parses keys. Its verification needs a cryptography provider for the whole
 //! process, which a node must not choose for the program that embeds it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Header};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 const CLOCK_SKEW_SECONDS: f64 = 30.0;
 
+/// The header fields that verification reads. Any other field may have any type.
+#[derive(Deserialize)]
+struct Header {
+    alg: Algorithm,
+    kid: Option<String>,
+    crit: Option<Value>,
+}
+
 /// A token whose signature has not been checked.
 pub(super) struct Token<'a> {
     header: Header,
+    claims: &'a str,
     signed: &'a str,
     signature: Vec<u8>,
 }
@@ -21,9 +32,10 @@ pub(super) struct Token<'a> {
 impl<'a> Token<'a> {
     /// Returns `None` if the text is malformed, or requires an extension.
     pub(super) fn parse(text: &'a str) -> Option<Self> {
-        let header = jsonwebtoken::decode_header(text).ok().filter(|it| it.crit.is_none())?;
         let (signed, signature) = text.rsplit_once('.')?;
-        Some(Self { header, signed, signature: URL_SAFE_NO_PAD.decode(signature).ok()? })
+        let (header, claims) = signed.split_once('.')?;
+        let header = decode::<Header>(header).filter(|it| it.crit.is_none())?;
+        Some(Self { header, claims, signed, signature: URL_SAFE_NO_PAD.decode(signature).ok()? })
     }
 
     pub(super) fn key_id(&self) -> Option<&str> {
@@ -35,9 +47,7 @@ impl<'a> Token<'a> {
         if !keys.iter().any(|key| self.is_signed_by(key)) {
             return Err("invalid signature");
         }
-        let payload = self.signed.split_once('.').map(|(_, it)| URL_SAFE_NO_PAD.decode(it));
-        let claims = payload.and_then(|it| serde_json::from_slice(&it.ok()?).ok());
-        claims.ok_or("malformed claims")
+        decode(self.claims).ok_or("malformed claims")
     }
 
     /// A symmetric key signs nothing, because an issuer publishes its keys.
@@ -67,6 +77,10 @@ impl<'a> Token<'a> {
             _ => false,
         }
     }
+}
+
+fn decode<T: DeserializeOwned>(part: &str) -> Option<T> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
 /// Fails unless the claims are from `issuer`, for `audience`, and valid now.
