@@ -162,7 +162,7 @@ pub use {
     alluvium_rows::{cast::decode_hex, formatted::format_of as text_format},
     alluvium_state_machine::record::Properties,
     alluvium_storage::patience::with_deadline,
-    alluvium_storage::s3::open as open_s3,
+    alluvium_storage::s3::{open as open_s3, with_complete_listings},
     alluvium_storage::{Copies, Failure as BucketFailure, Health as BucketHealth},
     alluvium_types::WrongVersion,
     alluvium_types::{Dialect, TextFormat},

@@ -27,7 +27,7 @@ mod outside;
 mod upload;
 
 /// The header that has the token of a session of S3.
-const TOKEN_HEADER: &str = "x-amz-security-token";
+pub(crate) const TOKEN_HEADER: &str = "x-amz-security-token";
 /// The number of the trial before a claim: the same for all, so that the next one deletes what one left that was cut short.
 const CLAIM_TRIAL: u64 = 0;
 

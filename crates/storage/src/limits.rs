@@ -20,10 +20,14 @@ pub const STREAM_BLOCKS: u64 = 16;
 pub const ANSWER_MAX: Duration = Duration::from_secs(20);
 /// Bytes that a shared store takes or gives in a second, at least.
 pub const BYTES_PER_SECOND_MIN: u64 = 256 * 1024;
-/// Most retries of one request to S3. Callers retry on their own schedule beyond that.
-pub const S3_RETRIES_MAX: usize = 3;
-/// Time after which a request to S3 is no longer retried.
-pub const S3_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Retries that a request to S3 gets even if the store has never responded, or is known to be down.
+pub const S3_QUICK_RETRIES: u32 = 3;
+/// How long an outage of S3 is waited for, unless the caller has set another time.
+pub const S3_RETRY_TIME: Duration = Duration::from_secs(10);
+/// Size of the first range of a read from S3 that was cut off.
+pub const RANGE_BYTES_MIN: u64 = 256 * 1024;
+/// Size to which those ranges grow.
+pub const RANGE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 /// Pause before the first retry of a request to S3.
 pub const S3_BACKOFF_FIRST: Duration = Duration::from_millis(100);
 /// Longest pause between retries of a request to S3.

@@ -15,6 +15,7 @@ const ANSWER_MIN: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
     static DEADLINE: Instant;
+    static RETRY_TIME: Duration;
 }
 
 /// Runs a call that has so much time: a store that keeps it waiting is given up a moment before that is over.
@@ -22,10 +23,24 @@ pub fn with_deadline<F: Future>(limit: Duration, call: F) -> impl Future<Output 
     DEADLINE.scope(Instant::now() + limit, call)
 }
 
+/// Runs work whose requests wait for `time` for a store that is down, in place of the default.
+pub fn with_retry_time<F: Future>(time: Duration, work: F) -> impl Future<Output = F::Output> {
+    RETRY_TIME.scope(time, work)
+}
+
+/// Returns how long a request that starts now is retried.
+#[cfg(not(simulation))]
+pub(crate) fn retry_time() -> Duration {
+    RETRY_TIME.try_get().unwrap_or(crate::limits::S3_RETRY_TIME).min(time_left())
+}
+
 /// Returns how long a request about so many bytes may take.
 pub(crate) fn for_bytes(len_bytes: u64) -> Duration {
-    let left = DEADLINE.try_with(|at| at.duration_since(Instant::now()).saturating_sub(TELLING));
-    let left = left.ok().filter(|left| ANSWER_MIN <= *left).unwrap_or(Duration::MAX);
     let limit = ANSWER_MAX + Duration::from_secs(len_bytes / BYTES_PER_SECOND_MIN);
-    limit.min(left)
+    (limit + RETRY_TIME.try_get().unwrap_or_default()).min(time_left())
+}
+
+fn time_left() -> Duration {
+    let left = DEADLINE.try_with(|at| at.duration_since(Instant::now()).saturating_sub(TELLING));
+    left.ok().filter(|left| ANSWER_MIN <= *left).unwrap_or(Duration::MAX)
 }

@@ -63,7 +63,7 @@ impl RetryPolicy {
     }
 
     /// Returns a pause between half and all of the doubled step, so that writers do not march in step.
-    fn pause(&self, attempts: u32, prng: &mut Prng) -> Duration {
+    pub(crate) fn pause(&self, attempts: u32, prng: &mut Prng) -> Duration {
         let doubled = self.first_pause.saturating_mul(1 << (attempts - 1).min(16));
         let half = doubled.min(self.pause_max) / 2;
         let nanos = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX);

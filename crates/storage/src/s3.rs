@@ -5,38 +5,42 @@
 
 mod delete;
 mod hidden;
+mod listing;
 mod multipart;
 mod prefix;
+mod read;
 mod settings;
 mod signed;
 mod status;
 mod store;
+mod transport;
+mod xml;
 
 use std::sync::Arc;
 
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::path::Path;
-use object_store::{BackoffConfig, ObjectStore, RetryConfig};
+use object_store::{ObjectStore, RetryConfig};
 use url::Url;
 
 use self::delete::SingleDelete;
-use self::multipart::ConditionalConnector;
 use self::prefix::PrefixResolver;
 use self::settings::Settings;
 use self::signed::SignedClient;
 use self::store::S3Store;
+use self::transport::Connector;
 use crate::error::{Error, Result};
 use crate::key_file::KeyFile;
-use crate::limits::{S3_BACKOFF_FIRST, S3_BACKOFF_MAX, S3_RETRIES_MAX, S3_RETRY_TIMEOUT};
 
 pub use self::hidden::{HiddenKind, HiddenObject, HiddenObjects};
+pub use self::listing::with_complete_listings;
 
 /// Opens the store at `s3://BUCKET[/PREFIX]`. No request is sent until the store is used.
 ///
 /// `variables` has the settings under the names of the AWS environment variables:
 /// `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`, `AWS_ENDPOINT_URL_S3`,
 /// `AWS_ENDPOINT_URL`, `AWS_ALLOW_HTTP` and others. Without keys, the client uses the role of the
-/// machine or container.
+/// machine or container. It retries failed requests, and resumes reads that are cut off.
 ///
 /// # Errors
 /// `Url` when the URL is not of that form or a variable is invalid. The message names the variable.
@@ -66,21 +70,6 @@ pub fn open_with_keys(
         return Ok(at(literal));
     }
     Ok(Arc::new(PrefixResolver::new(at(literal), at(encoded))))
-}
-
-/// Returns whether to repeat a request that failed. Without a response, that is so only if the store
-/// `has_responded` before, because otherwise its address is probably wrong.
-#[must_use]
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other errors are not the store's")]
-pub fn should_retry(error: &Error, has_responded: bool) -> bool {
-    match error {
-        Error::Store { source, .. } => match status::status_of(source) {
-            Some(code) => code == 409 || status::is_retryable(code),
-            None => has_responded && error.is_transient(),
-        },
-        Error::Silent { .. } | Error::Length { .. } => has_responded,
-        _ => false,
-    }
 }
 
 /// As [`open_with_keys`], for what the bucket `name` keeps beside its current objects.
@@ -120,18 +109,13 @@ impl Client {
         let refused = |reason| Error::Url { url: url.to_owned(), reason };
         let settings =
             Settings::read(variables, &address.bucket, key_file.is_some()).map_err(refused)?;
-        let backoff = BackoffConfig {
-            init_backoff: S3_BACKOFF_FIRST,
-            max_backoff: S3_BACKOFF_MAX,
-            ..BackoffConfig::default()
-        };
-        let retry =
-            RetryConfig { backoff, max_retries: S3_RETRIES_MAX, retry_timeout: S3_RETRY_TIMEOUT };
+        // The transport retries.
+        let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
         let mut builder = settings
             .builder()
             .with_bucket_name(&address.bucket)
             .with_retry(retry)
-            .with_http_connector(ConditionalConnector);
+            .with_http_connector(Connector);
         if let Some(path) = key_file {
             builder = builder.with_credentials(Arc::new(KeyFile::new(path)));
         }

@@ -62,7 +62,8 @@ impl Objects {
         &self,
         format: Option<Format>,
     ) -> Result<(Selection, Vec<ObjectMeta>), Failure> {
-        let listed = self.list().await.map_err(|error| failed("read", &self.name(), error))?;
+        let listed = alluvium_engine::with_complete_listings(self.list()).await;
+        let listed = listed.map_err(|error| failed("read", &self.name(), error))?;
         let by_key: BTreeMap<&str, _> =
             listed.iter().map(|it| (it.location.as_ref(), it)).collect();
         // Consoles create an empty object for each folder.

@@ -26,7 +26,6 @@ mod repository;
 mod restore;
 mod staging;
 mod state;
-mod transfer;
 mod verify;
 
 pub use prune::{Pruned, Retention};

@@ -5,8 +5,10 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use alluvium_stdx::durable;
+use alluvium_storage::patience::with_retry_time;
 use alluvium_storage::place::directory;
 use alluvium_storage::{Bucket, BucketKind, DurableLocal};
 use alluvium_types::{BucketPlace, ErrorKind};
@@ -18,7 +20,6 @@ use serde::Deserialize;
 
 use super::manifest::{FORMAT_VERSION, MANIFESTS, Manifest, ManifestName, Object};
 use super::{check_place, fault, fault_with_hint};
-use crate::backup::transfer::Link;
 use crate::config::Config;
 use crate::error::{Error, PlaceFault, error_chain};
 use crate::runtime::blocking::blocking;
@@ -26,12 +27,13 @@ use crate::runtime::machine::Machine;
 
 /// The name of the location in the errors of its store.
 const BUCKET_NAME: &str = "backup";
+/// How long a request waits for a store that is down.
+const RETRY_TIME: Duration = Duration::from_secs(120);
 
 /// An open location.
 #[derive(Debug)]
 pub(super) struct Repository {
     bucket: Bucket,
-    link: Link,
     pub(super) url: String,
 }
 
@@ -51,7 +53,7 @@ impl Repository {
             }
             None => machine.shared_bucket(BUCKET_NAME, place)?,
         };
-        Ok(Self { bucket, link: Link::to(&place.url), url })
+        Ok(Self { bucket, url })
     }
 
     /// Creates the directory of a location, if it has one.
@@ -65,12 +67,12 @@ impl Repository {
     /// Opens an initialized location to write to it. An unmounted directory is unavailable.
     pub(super) fn open_to_write(machine: &dyn Machine, place: &BucketPlace) -> Result<Self, Error> {
         let bucket = machine.shared_bucket(BUCKET_NAME, place)?;
-        Ok(Self { bucket, link: Link::to(&place.url), url: place.url.clone() })
+        Ok(Self { bucket, url: place.url.clone() })
     }
 
     pub(super) async fn list(&self, directory: &str) -> Result<Vec<ObjectMeta>, Error> {
         let prefix = Key::from(directory);
-        let cause = match self.link.send(|| self.bucket.list_below(&prefix)).await {
+        let cause = match retrying(self.bucket.list_below(&prefix)).await {
             Ok(listed) => return Ok(listed),
             Err(error) => error_chain(&error),
         };
@@ -111,7 +113,7 @@ impl Repository {
             format: u32,
         }
         let key = name.key();
-        let bytes = self.read_checked(&key, &name.blake3, 0, "a manifest").await?;
+        let bytes = self.read_checked(&key, &name.blake3, "a manifest").await?;
         let invalid = |_| self.corrupt(&key, "a manifest", "is not valid");
         let Version { format } = serde_json::from_slice(&bytes).map_err(invalid)?;
         if FORMAT_VERSION < format {
@@ -145,8 +147,7 @@ impl Repository {
         let key =
             ManifestName { index: manifest.summary().index, time_ms: manifest.time_ms, blake3 }
                 .key();
-        self.link
-            .send(|| self.bucket.put_new(&key, bytes.clone().into()))
+        retrying(self.bucket.put_new(&key, bytes.into()))
             .await
             .map_err(|it| unusable(&self.url, it))?;
         Ok((key, length))
@@ -155,44 +156,34 @@ impl Repository {
     /// Returns whether an object exists with the right length.
     pub(super) async fn has(&self, object: &Object) -> Result<bool, Error> {
         let key = object.key();
-        let found = self
-            .link
-            .send(|| self.bucket.head(&key))
-            .await
-            .map_err(|it| unusable(&self.url, it))?;
+        let found = retrying(self.bucket.head(&key)).await.map_err(|it| unusable(&self.url, it))?;
         Ok(found.is_some_and(|found| found.size == object.bytes))
     }
 
     /// Writes an object. One with other bytes, such as a truncated one, is replaced.
     pub(super) async fn put(&self, object: &Object, bytes: Bytes) -> Result<(), Error> {
         let key = object.key();
-        let put = || async {
+        let put = async {
             match self.bucket.put_new(&key, bytes.clone()).await {
                 Err(alluvium_storage::Error::Conflict { .. }) => self.bucket.delete(&key).await?,
                 put => return put,
             }
             self.bucket.put_new(&key, bytes.clone()).await
         };
-        self.link.send(put).await.map(drop).map_err(|it| unusable(&self.url, it))
+        retrying(put).await.map(drop).map_err(|it| unusable(&self.url, it))
     }
 
     pub(super) async fn delete(&self, key: &Key) -> Result<(), Error> {
-        self.link.send(|| self.bucket.delete(key)).await.map_err(|it| unusable(&self.url, it))
+        retrying(self.bucket.delete(key)).await.map_err(|it| unusable(&self.url, it))
     }
 
     /// Reads an object; `what` describes it for errors.
     pub(super) async fn get(&self, object: &Object, what: &str) -> Result<Bytes, Error> {
-        self.read_checked(&object.key(), &object.blake3, object.bytes, what).await
+        self.read_checked(&object.key(), &object.blake3, what).await
     }
 
-    async fn read_checked(
-        &self,
-        key: &Key,
-        blake3: &str,
-        length: u64,
-        what: &str,
-    ) -> Result<Bytes, Error> {
-        let read = self.link.read(&self.bucket, key, length).await;
+    async fn read_checked(&self, key: &Key, blake3: &str, what: &str) -> Result<Bytes, Error> {
+        let read = retrying(self.bucket.get(key)).await;
         let bytes = read
             .map_err(|it| unusable(&self.url, it))?
             .ok_or_else(|| self.corrupt(key, what, "is missing"))?;
@@ -209,6 +200,10 @@ impl Repository {
         let hint = "`alluvium backup verify` shows which backups are affected";
         fault_with_hint(ErrorKind::Corrupt, message, hint)
     }
+}
+
+fn retrying<F: Future>(request: F) -> impl Future<Output = F::Output> {
+    with_retry_time(RETRY_TIME, Box::pin(request))
 }
 
 fn create_directory(path: &Path, data_dir: &Path, url: &str) -> Result<(), Error> {

@@ -30,7 +30,7 @@ impl SingleDelete {
         self.has_succeeded.load(Ordering::Relaxed)
     }
 
-    /// Deletes the object with the full key `key`, and retries through a short outage.
+    /// Deletes the object with the full key `key`.
     pub(super) async fn delete(&self, key: &Path) -> Result<()> {
         let response = self.client.send("DELETE", key.as_ref(), &[]).await?;
         let status = response.status();

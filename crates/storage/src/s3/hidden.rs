@@ -8,6 +8,7 @@ use object_store::path::Path;
 
 use super::signed::{SignedClient, body_of};
 use super::status::is_retryable;
+use super::xml::{elements, text};
 use crate::bucket::without_token;
 use crate::error::{Error, Operation, Result};
 
@@ -226,27 +227,6 @@ fn parse(kind: HiddenKind, page: &str, prefix: &str) -> Option<Vec<HiddenObject>
         }
     }
     Some(found)
-}
-
-/// Returns the contents of the XML elements of a name. They have no attributes and do not nest.
-fn elements<'a>(xml: &'a str, name: &str) -> Vec<&'a str> {
-    let (start, end) = (format!("<{name}>"), format!("</{name}>"));
-    xml.split(&start).skip(1).filter_map(|rest| Some(rest.split_once(&end)?.0)).collect()
-}
-
-/// Returns the text of the first element of a name.
-fn text(xml: &str, name: &str) -> Option<String> {
-    const ENTITIES: [(&str, &str); 7] = [
-        ("&lt;", "<"),
-        ("&gt;", ">"),
-        ("&quot;", "\""),
-        ("&#34;", "\""),
-        ("&apos;", "'"),
-        ("&#39;", "'"),
-        ("&amp;", "&"),
-    ];
-    let escaped = (*elements(xml, name).first()?).to_owned();
-    Some(ENTITIES.iter().fold(escaped, |text, (entity, plain)| text.replace(entity, plain)))
 }
 
 #[cfg(test)]

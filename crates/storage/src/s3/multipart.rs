@@ -5,15 +5,12 @@
 //! Invariant: an upload that fails or is cancelled is aborted, because stores charge for its parts.
 
 use alluvium_stdx::Prng;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
-};
+use object_store::client::HttpRequest;
 use object_store::path::Path;
 use object_store::{
-    ClientOptions, Error, HeaderValue, MultipartUpload, ObjectStore, ObjectStoreExt as _, PutMode,
+    Error, HeaderValue, MultipartUpload, ObjectStore, ObjectStoreExt as _, PutMode,
     PutMultipartOptions, PutOptions, PutResult, Result, UploadPart,
 };
 
@@ -27,28 +24,12 @@ tokio::task_local! {
 }
 
 /// Adds the condition to `CompleteMultipartUpload`, for which `object_store` has no option.
-#[derive(Debug)]
-pub(super) struct ConditionalConnector;
-
-impl HttpConnector for ConditionalConnector {
-    fn connect(&self, options: &ClientOptions) -> Result<HttpClient> {
-        Ok(HttpClient::new(ConditionalService(ReqwestConnector::default().connect(options)?)))
-    }
-}
-
-#[derive(Debug)]
-struct ConditionalService(HttpClient);
-
-#[async_trait]
-impl HttpService for ConditionalService {
-    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        // The task may also request temporary credentials through this client.
-        let is_completion = request.uri().query().is_some_and(|it| it.starts_with("uploadId="));
-        if is_completion && IS_CONDITIONAL.try_with(|it| *it).unwrap_or(false) {
-            // The request is already signed. Only `host` and `x-amz-*` headers have to be.
-            request.headers_mut().insert("if-none-match", HeaderValue::from_static("*"));
-        }
-        self.0.execute(request).await
+pub(super) fn add_condition(request: &mut HttpRequest) {
+    // The task may also request temporary credentials through this client.
+    let is_completion = request.uri().query().is_some_and(|it| it.starts_with("uploadId="));
+    if is_completion && IS_CONDITIONAL.try_with(|it| *it).unwrap_or(false) {
+        // The request is already signed. Only `host` and `x-amz-*` headers have to be.
+        request.headers_mut().insert("if-none-match", HeaderValue::from_static("*"));
     }
 }
 
@@ -82,9 +63,12 @@ pub(super) async fn upload(
 ///
 /// # Errors
 /// When the result is unknown: the store is down, or it refuses other requests too.
-pub(super) async fn is_supported(store: &dyn ObjectStore) -> Result<bool> {
+pub(super) async fn is_supported(
+    store: &dyn ObjectStore,
+    uploader: &dyn ObjectStore,
+) -> Result<bool> {
     let key = trial_key(Prng::from_machine().next_u64());
-    let probed = probe(store, &key).await;
+    let probed = probe(uploader, &key).await;
     match store.delete(&key).await {
         Ok(()) | Err(Error::NotFound { .. }) => {}
         Err(error) => return Err(error),
@@ -104,6 +88,18 @@ async fn probe(store: &dyn ObjectStore, key: &Path) -> Result<bool> {
         Ok(_) => Ok(false),
         Err(Error::Precondition { .. } | Error::NotModified { .. }) => Ok(true),
         Err(error) => Err(error),
+    }
+}
+
+/// Returns whether the store refuses a part of `key` that has no checksum. It creates no object.
+pub(super) async fn demands_checksums(store: &dyn ObjectStore, key: &Path) -> Result<bool> {
+    let mut trial = Upload(Some(store.put_multipart(key).await?));
+    let sent = trial.0.as_mut().expect("it is open").put_part("probe".into()).await;
+    // The client may lack the permission, which an upload that succeeds does not need.
+    drop(trial.abort().await);
+    match sent {
+        Err(error) if lacks_checksum(&error) => Ok(true),
+        sent => sent.map(|()| false),
     }
 }
 

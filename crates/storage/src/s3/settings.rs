@@ -62,6 +62,7 @@ impl Settings {
             settings.check_container_credentials()?;
         }
         settings.check_profile(has_keys)?;
+        settings.check_instance_role(has_keys)?;
         for (name, value) in CREDENTIAL_URLS.iter().filter_map(|name| settings.first(&[name])) {
             parse_url(name, value)?;
         }
@@ -176,8 +177,7 @@ impl Settings {
     /// AWS SDKs, too.
     fn check_profile(&self, has_keys: bool) -> Result<(), String> {
         let Some((name, _)) = self.first(&PROFILES) else { return Ok(()) };
-        let has_role = self.has("AWS_WEB_IDENTITY_TOKEN_FILE") && self.has("AWS_ROLE_ARN");
-        let remedy = if self.is_signed && !has_keys && !has_role {
+        let remedy = if self.is_signed && !has_keys && !self.has_web_identity() {
             "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or use a key file"
         } else if self.first(&REGIONS).is_none() && self.first(&ENDPOINTS).is_none() {
             "set AWS_REGION or AWS_ENDPOINT_URL_S3"
@@ -185,6 +185,26 @@ impl Settings {
             return Ok(());
         };
         Err(format!("{name} is set, but AWS profiles are not supported; unset it, or {remedy}"))
+    }
+
+    fn has_web_identity(&self) -> bool {
+        self.has("AWS_WEB_IDENTITY_TOKEN_FILE") && self.has("AWS_ROLE_ARN")
+    }
+
+    /// Refuses settings that leave only the instance metadata service, if that is disabled.
+    /// `object_store` does not know the variable. As in the AWS SDKs, only `true` counts.
+    fn check_instance_role(&self, has_keys: bool) -> Result<(), String> {
+        let is_true = |(_, value): &(&str, &str)| value.eq_ignore_ascii_case("true");
+        let Some((name, _)) = self.first(&["AWS_EC2_METADATA_DISABLED"]).filter(is_true) else {
+            return Ok(());
+        };
+        let has_container_role = self.has("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
+            || self.has("AWS_CONTAINER_CREDENTIALS_FULL_URI") && self.has(CONTAINER_TOKEN_FILE);
+        if !self.is_signed || has_keys || self.has_web_identity() || has_container_role {
+            return Ok(());
+        }
+        let remedy = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or use a key file";
+        Err(format!("there are no credentials, and {name} rules out the instance role; {remedy}"))
     }
 
     fn resolve_bucket_url(&self, bucket: &str) -> Result<Option<String>, String> {

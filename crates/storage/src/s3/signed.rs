@@ -7,14 +7,13 @@ use bytes::Bytes;
 use object_store::ClientOptions;
 use object_store::aws::{AmazonS3, AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::{
-    HttpClient, HttpConnector as _, HttpRequest, HttpRequestBody, HttpResponse, ReqwestConnector,
+    HttpClient, HttpConnector as _, HttpRequest, HttpRequestBody, HttpResponse,
 };
 use object_store::{Error, Result};
 use tokio::sync::OnceCell;
 
 use super::settings::Settings;
-use super::status::is_retryable;
-use crate::limits::{S3_BACKOFF_FIRST, S3_RETRIES_MAX};
+use super::transport::Connector;
 
 /// Signs and sends requests without a body.
 #[derive(Debug)]
@@ -41,26 +40,16 @@ impl SignedClient {
         }
     }
 
-    /// Sends a request, and retries through a short outage. `key`
-    /// is a full key, or empty for the bucket.
+    /// Sends a request. `key` is a full key, or empty for the bucket.
     pub(super) async fn send(
         &self,
         method: &str,
         key: &str,
         query: &[(&str, &str)],
     ) -> Result<HttpResponse> {
-        let connect = async || ReqwestConnector::default().connect(&self.options);
+        let connect = async || Connector.connect(&self.options);
         let client = self.client.get_or_try_init(connect).await?;
-        let mut retries = 0;
-        loop {
-            let response = client.execute(self.request(method, key, query).await?).await;
-            let is_final = response.as_ref().is_ok_and(|it| !is_retryable(it.status().as_u16()));
-            if is_final || retries == S3_RETRIES_MAX {
-                return response.map_err(generic);
-            }
-            crate::time::sleep(S3_BACKOFF_FIRST * (1 << retries)).await;
-            retries += 1;
-        }
+        client.execute(self.request(method, key, query).await?).await.map_err(generic)
     }
 
     async fn request(

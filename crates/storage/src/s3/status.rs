@@ -4,7 +4,7 @@
 
 use std::error::Error;
 
-use object_store::client::HttpError;
+use object_store::client::{HttpError, HttpErrorKind};
 
 use crate::limits::ERROR_CHAIN_MAX;
 
@@ -26,6 +26,15 @@ pub(super) fn is_outage(error: &object_store::Error) -> bool {
         || causes(error).any(|cause| {
             cause.is::<HttpError>() || cause.to_string().starts_with(ERROR_BODY_MESSAGE)
         })
+}
+
+/// Returns whether a connection broke, which may be because the response is too large for the link.
+pub(super) fn is_cut_off(error: &HttpError) -> bool {
+    !matches!(error.kind(), HttpErrorKind::Connect | HttpErrorKind::Timeout)
+}
+
+pub(super) fn was_cut_off(error: &object_store::Error) -> bool {
+    causes(error).any(|cause| cause.downcast_ref().is_some_and(is_cut_off))
 }
 
 /// Returns whether an upload was refused for lack of a checksum, as in a bucket with Object Lock.

@@ -17,8 +17,8 @@ use object_store::{
 use tokio::sync::OnceCell;
 
 use super::delete::SingleDelete;
-use super::multipart;
 use super::status::{is_outage, lacks_checksum};
+use super::{multipart, read};
 use crate::limits::{DELETE_BATCH_KEYS_MAX, SINGLE_PUT_BYTES_MAX};
 
 /// See the module. Clones share what they have found out about the store.
@@ -30,6 +30,7 @@ pub(super) struct S3Store {
     builder: Arc<AmazonS3Builder>,
     /// The client for uploads once the store has demanded checksums, which other stores reject.
     with_checksums: Arc<OnceCell<Arc<dyn ObjectStore>>>,
+    checksums_probed: Arc<OnceCell<()>>,
     single_delete: Option<Arc<SingleDelete>>,
     supports_multipart: Arc<OnceCell<bool>>,
 }
@@ -45,6 +46,7 @@ impl S3Store {
             inner: under(client, &prefix),
             builder: Arc::new(builder),
             with_checksums: Arc::default(),
+            checksums_probed: Arc::default(),
             prefix,
             single_delete,
             supports_multipart: Arc::default(),
@@ -65,13 +67,20 @@ impl S3Store {
             && !matches!(options.mode, PutMode::Update(_))
             && self.supports_multipart().await?;
         match in_parts {
-            true => multipart::upload(self, location, payload.into(), options).await,
+            true => multipart::upload(self.uploader(), location, payload.into(), options).await,
             false => self.uploader().put_opts(location, payload, options).await,
         }
     }
 
     async fn supports_multipart(&self) -> Result<bool> {
-        self.supports_multipart.get_or_try_init(|| multipart::is_supported(self)).await.copied()
+        let probe = || multipart::is_supported(self, self.uploader());
+        self.supports_multipart.get_or_try_init(probe).await.copied()
+    }
+
+    async fn enable_checksums(&self) -> Result<()> {
+        let builder = self.builder.as_ref().clone().with_checksum_algorithm(Checksum::SHA256);
+        let build = || async { builder.build().map(|it| under(it, &self.prefix)) };
+        self.with_checksums.get_or_try_init(build).await.map(drop)
     }
 
     /// Deletes `keys` in bulk, or one by one if the store refuses that. Stores that lack bulk
@@ -133,10 +142,7 @@ impl ObjectStore for S3Store {
             Err(error) if lacks_checksum(&error) => {}
             result => return result,
         }
-        let builder = self.builder.as_ref().clone().with_checksum_algorithm(Checksum::SHA256);
-        self.with_checksums
-            .get_or_try_init(|| async { builder.build().map(|it| under(it, &self.prefix)) })
-            .await?;
+        self.enable_checksums().await?;
         self.upload(location, payload, options).await
     }
 
@@ -145,11 +151,20 @@ impl ObjectStore for S3Store {
         location: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
+        // The caller sends the parts, so a refused one cannot be sent again with a checksum.
+        let probe = || async {
+            let is_on = self.with_checksums.initialized();
+            match !is_on && multipart::demands_checksums(self.inner.as_ref(), location).await? {
+                true => self.enable_checksums().await,
+                false => Ok(()),
+            }
+        };
+        self.checksums_probed.get_or_try_init(probe).await?;
         self.uploader().put_multipart_opts(location, options).await
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        self.inner.get_opts(location, options).await
+        read::get(&self.inner, location, options).await
     }
 
     fn delete_stream(

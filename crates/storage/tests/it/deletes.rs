@@ -5,7 +5,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 
-use crate::server::{Fault, Operation, Server};
+use crate::server::{Fault, Operation, Server, briefly};
 
 #[tokio::test]
 async fn a_store_without_bulk_delete_passes_the_check_and_deletes_objects() {
@@ -50,7 +50,7 @@ async fn a_single_delete_is_retried_and_its_failure_is_reported() {
     server.inject(Operation::BulkDelete, Fault::Status(405));
     for (status, is_transient) in [(403, false), (503, true)] {
         server.inject(Operation::Delete, Fault::Status(status));
-        let error = bucket.delete(&key).await.expect_err("the store refuses");
+        let error = briefly(bucket.delete(&key)).await.expect_err("the store refuses");
         assert!(matches!(error, Error::Store { .. }), "{error:?}");
         assert_eq!(error.is_transient(), is_transient, "{error:?}");
         assert!(format!("{error:?}").contains(&status.to_string()), "{error:?}");
@@ -66,7 +66,7 @@ async fn an_outage_does_not_disable_bulk_delete() {
     let server = Server::start().await;
     let bucket = server.bucket("s3://lake");
     server.inject(Operation::BulkDelete, Fault::Status(503));
-    let error = bucket.delete(&Path::from("key")).await.expect_err("the store is down");
+    let error = briefly(bucket.delete(&Path::from("key"))).await.expect_err("the store is down");
     assert!(error.is_transient(), "{error:?}");
     assert!(server.requests(Operation::Delete).is_empty());
 }

@@ -1,7 +1,10 @@
 //! Tests of the S3 client against a mock server on a loopback address.
 
 mod deletes;
+mod listings;
 mod multipart;
+mod outages;
 mod prefixes;
+mod reads;
 mod server;
 mod settings;

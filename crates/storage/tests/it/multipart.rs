@@ -5,7 +5,7 @@ use bytes::Bytes;
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 
-use crate::server::{Fault, Operation, Server};
+use crate::server::{Fault, Operation, Server, briefly};
 
 const MIB: usize = 1024 * 1024;
 
@@ -92,7 +92,7 @@ async fn an_outage_during_the_probe_does_not_disable_multipart_uploads() {
     let server = Server::start().await;
     let bucket = server.bucket("s3://lake/here");
     server.inject(Operation::UploadPart, Fault::Status(503));
-    let error = bucket.put_new(&key(), large(0)).await.expect_err("the store is down");
+    let error = briefly(bucket.put_new(&key(), large(0))).await.expect_err("the store is down");
     assert!(error.is_transient(), "{error:?}");
     server.clear_faults();
     bucket.put_new(&key(), large(0)).await.expect("put");
@@ -137,4 +137,22 @@ async fn an_upload_whose_last_response_was_lost_is_safe_to_retry() {
     assert!(error.is_transient(), "{error:?}");
     assert_eq!(bucket.put_new(&key(), large(0)).await.expect("put"), Put::AlreadyIdentical);
     assert_eq!(open_uploads(&server), 0);
+}
+
+#[tokio::test]
+async fn a_streamed_upload_sends_checksums_only_if_the_store_demands_them() {
+    for is_locked in [false, true] {
+        let server = Server::start().await;
+        if is_locked {
+            server.inject(Operation::UploadPart, Fault::DemandChecksum);
+        }
+        let store = server.open("s3://lake/here", &[]).expect("valid settings");
+        let mut upload = store.put_multipart(&key()).await.expect("create");
+        upload.put_part("value".into()).await.expect("part");
+        upload.complete().await.expect("complete");
+        assert_stored(&server, &"value".into());
+        let part = server.requests(Operation::UploadPart).pop().expect("a part");
+        assert_eq!(part.headers.contains_key("x-amz-checksum-sha256"), is_locked);
+        assert_eq!(open_uploads(&server), 0);
+    }
 }

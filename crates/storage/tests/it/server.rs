@@ -40,6 +40,16 @@ pub(crate) enum Fault {
     IgnoreCondition,
     /// Performs the next request and responds with 500.
     LoseOneResponse,
+    /// Responds with 503 this many times.
+    Throttle(u8),
+    /// Closes the connection after this many bytes of a body.
+    CutAfter(usize),
+    /// Closes the connection instead of sending a body of more bytes than this.
+    DropOver(usize),
+    /// Refuses a request without a checksum, as a bucket with Object Lock does.
+    DemandChecksum,
+    /// Refuses a request with an error that repeats its session token.
+    EchoToken,
 }
 
 #[derive(Debug, Clone)]
@@ -132,20 +142,41 @@ impl Server {
     }
 }
 
+/// Runs a request to a store that stays down, with only the quick retries.
+pub(crate) async fn briefly<T>(request: impl Future<Output = T>) -> T {
+    alluvium_storage::patience::with_retry_time(std::time::Duration::ZERO, Box::pin(request)).await
+}
+
 const WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(30);
+
+const CHECKSUM: &str = "x-amz-checksum-sha256";
 
 type Response = (u16, Bytes);
 
 async fn serve(stream: TcpStream, state: watch::Sender<State>) -> Option<()> {
     let mut stream = BufReader::new(stream);
     let (method, request) = read_request(&mut stream).await?;
-    let mut response = None;
+    let fault = state.borrow().faults.get(&request.operation).copied();
+    let (range, mut response) = (request.headers.get("range").cloned(), None);
     state.send_modify(|state| response = state.respond(request));
-    let Some((status, body)) = response else { return std::future::pending().await };
+    let Some((mut status, mut body)) = response else { return std::future::pending().await };
+    let mut headers = format!("ETag: \"{}\"\r\n", body.first().unwrap_or(&0));
+    if let Some(range) = range.filter(|_| status == 200) {
+        let (first, last) = range.strip_prefix("bytes=")?.split_once('-')?;
+        let (first, last): (usize, usize) = (first.parse().ok()?, last.parse().ok()?);
+        let last = last.min(body.len() - 1);
+        headers += &format!("Content-Range: bytes {first}-{last}/{}\r\n", body.len());
+        (status, body) = (206, body.slice(first..=last));
+    }
     let head = format!(
-        "HTTP/1.1 {status} Status\r\nContent-Length: {}\r\nETag: \"1\"\r\nConnection: close\r\n\r\n",
+        "HTTP/1.1 {status} Status\r\nContent-Length: {}\r\n{headers}Connection: close\r\n\r\n",
         body.len()
     );
+    match fault {
+        Some(Fault::CutAfter(bytes)) => body.truncate(bytes),
+        Some(Fault::DropOver(bytes)) if bytes < body.len() => return None,
+        _ => {}
+    }
     stream.write_all(head.as_bytes()).await.ok()?;
     stream.write_all(if method == "HEAD" { &[] } else { &body }).await.ok()
 }
@@ -184,7 +215,20 @@ impl State {
     fn respond(&mut self, mut request: Request) -> Option<Response> {
         self.requests.push(request.clone());
         match self.faults.get(&request.operation) {
-            None => {}
+            None | Some(Fault::Throttle(0) | Fault::CutAfter(_) | Fault::DropOver(_)) => {}
+            Some(&Fault::Throttle(times)) => {
+                self.faults.insert(request.operation, Fault::Throttle(times - 1));
+                return Some(empty(503));
+            }
+            Some(Fault::DemandChecksum) if request.headers.contains_key(CHECKSUM) => {}
+            Some(Fault::DemandChecksum) => {
+                return Some((400, xml("Error", "<Message>Content-MD5 is required</Message>").1));
+            }
+            Some(Fault::EchoToken) => {
+                let token = &request.headers["x-amz-security-token"];
+                let error = format!("<Code>ExpiredToken</Code><Token-0>{token}</Token-0>");
+                return Some((400, xml("Error", &error).1));
+            }
             Some(Fault::Status(status)) => return Some(empty(*status)),
             Some(Fault::Hang) => return None,
             Some(Fault::IgnoreCondition) => drop(request.headers.remove("if-none-match")),

@@ -109,3 +109,19 @@ fn keys_in_variables_are_ignored_when_there_is_a_key_file() {
     let variables = [("AWS_ENDPOINT_URL", "https://127.0.0.1:1"), ("AWS_ACCESS_KEY_ID", "a\nb")];
     assert_eq!(open(&variables, Some("/keys")), Ok(()));
 }
+
+#[test]
+fn a_disabled_metadata_service_requires_other_credentials() {
+    let endpoint = ("AWS_ENDPOINT_URL", "https://127.0.0.1:1");
+    let disabled = ("AWS_EC2_METADATA_DISABLED", "True");
+    let message = open(&[endpoint, disabled], None).expect_err("no credentials");
+    assert!(message.contains(disabled.0), "{message}");
+    assert_eq!(open(&[endpoint, disabled], Some("/keys")), Ok(()));
+    for others in [
+        [("AWS_ACCESS_KEY_ID", "test-key"), ("AWS_SECRET_ACCESS_KEY", "hush-hush")],
+        [("AWS_WEB_IDENTITY_TOKEN_FILE", "/token"), ("AWS_ROLE_ARN", "role")],
+        [("AWS_SKIP_SIGNATURE", "true"), ("AWS_REGION", "eu-west-1")],
+    ] {
+        assert_eq!(open(&[endpoint, disabled, others[0], others[1]], None), Ok(()), "{others:?}");
+    }
+}
