@@ -76,7 +76,7 @@ impl BucketAdmin {
 
     pub(crate) fn copies(&self) -> Result<Option<Copies>, Error> {
         self.proposer.who.check_role(Role::Reader)?;
-        Ok(self.inventory.buckets.copies())
+        Ok(super::backlog::current(&self.inventory.buckets))
     }
 
     pub(crate) async fn put_bucket(

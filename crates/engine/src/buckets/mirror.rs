@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_materialize::{file_key, storage_digest};
+use alluvium_materialize::storage_digest;
 use alluvium_state_machine::catalog;
 use alluvium_storage::{Copies, Rescue};
-use alluvium_types::{Blob, DatasetKey, FileId, LogIndex, bucket_of};
+use alluvium_types::LogIndex;
 use bytes::Bytes;
 use object_store::path::Path;
 
+use crate::buckets::backlog::{self, Content, RequiredCopy, required_copies};
 use crate::buckets::blob_chunks;
-use crate::buckets::blobs::places;
 use crate::buckets::orphans::OrphanSweeper;
 use crate::context::Context;
 use crate::error::{Error, error_chain};
@@ -23,6 +23,7 @@ use crate::files::copies::read_file;
 use crate::files::inventory::FileInventory;
 use crate::job_runner::{Job, JobRunner};
 use crate::log::proposer::Proposer;
+use crate::store::bucket_registry::Listing;
 
 /// How long copies rest at least between two looks at the state.
 const REST_MIN: Duration = Duration::from_secs(1);
@@ -34,31 +35,8 @@ const REST: u32 = 20;
 const LIST_EVERY_NS: u64 = 10 * 60 * 1_000_000_000;
 const NS_PER_MS: u64 = 1_000_000;
 
-/// What there should be a copy of.
-#[derive(Debug, Clone)]
-struct RequiredCopy {
-    bucket: Arc<str>,
-    len_bytes: u64,
-    content: Content,
-}
-
-#[derive(Debug, Clone)]
-enum Content {
-    File(DatasetKey, FileId),
-    Blob(Blob),
-}
-
-/// The copies as they were listed, and those made since.
-struct Listing {
-    /// The bucket, and the entry that put it there.
-    of: (String, LogIndex),
-    lengths: BTreeMap<Path, u64>,
-    listed_at_ns: u64,
-}
-
 #[derive(Default)]
 struct Copier {
-    known: Option<Listing>,
     /// What was applied when nothing lacked a copy.
     whole_at: Option<LogIndex>,
     /// Since when something has no copy.
@@ -92,36 +70,28 @@ impl Copier {
     /// Compares the copies with the state; the leader makes those that are missing.
     async fn sync(&mut self, mirror: &Mirror) -> Result<(), Error> {
         let Some((changed_at, rescue)) = mirror.inventory.buckets.rescue()? else {
-            (self.known, self.behind_since_ns, self.whole_at) = (None, None, None);
+            (self.behind_since_ns, self.whole_at) = (None, None);
+            *mirror.inventory.buckets.listing() = None;
             mirror.inventory.buckets.note_copies(None);
             return Ok(());
         };
-        let of = (rescue.bucket().name().to_owned(), changed_at);
+        let (buckets, name) = (&mirror.inventory.buckets, rescue.bucket().name());
         let now = mirror.cx.clock.monotonic_ns();
-        // Who does not make the copies has to look for those that others made.
+        // A node that does not make the copies has to list those that others made.
         let is_known = mirror.cx.leads() || self.whole_at.is_some();
-        let is_fresh = |known: &Listing| {
-            let listed_ns = now.saturating_sub(known.listed_at_ns);
-            is_known && known.of == of && listed_ns < LIST_EVERY_NS
-        };
-        let mut known = match self.known.take().filter(is_fresh) {
-            Some(known) => known,
-            None => Listing { of, lengths: mirror.list(&rescue).await?, listed_at_ns: now },
-        };
+        let is_fresh = buckets.listing().as_ref().is_some_and(|it| {
+            let is_recent = now.saturating_sub(it.listed_at_ns) < LIST_EVERY_NS;
+            is_known && is_recent && it.is_of(name, changed_at)
+        });
+        if !is_fresh {
+            let (bucket, lengths) = (name.to_owned(), mirror.list(&rescue).await?);
+            *buckets.listing() = Some(Listing { bucket, changed_at, lengths, listed_at_ns: now });
+        }
         let applied = mirror.cx.applied();
-        if known.listed_at_ns != now && self.whole_at == Some(applied) {
-            self.known = Some(known);
+        if is_fresh && self.whole_at == Some(applied) {
             return Ok(());
         }
-        let mut missing = mirror.wanted(rescue.bucket().name())?;
-        let mut copies = Copies {
-            bucket: known.of.0.clone(),
-            objects: missing.len() as u64,
-            bytes: bytes(&missing),
-            ..Copies::default()
-        };
-        missing.retain(|key, wanted| known.lengths.get(key) != Some(&wanted.len_bytes));
-        (copies.missing, copies.missing_bytes) = (missing.len() as u64, bytes(&missing));
+        let (mut copies, missing) = backlog::count(buckets, name)?;
         self.report(mirror, &copies);
         let mut failed = None;
         for (key, one) in missing {
@@ -142,13 +112,14 @@ impl Copier {
                 failed = Some(error);
                 break;
             }
-            known.lengths.insert(key, one.len_bytes);
+            if let Some(listing) = buckets.listing().as_mut() {
+                listing.lengths.insert(key, one.len_bytes);
+            }
             copies.missing -= 1;
             copies.missing_bytes -= one.len_bytes;
             self.report(mirror, &copies);
         }
         self.whole_at = (copies.missing == 0).then_some(applied);
-        self.known = Some(known);
         failed.map_or(Ok(()), Err)
     }
 
@@ -212,7 +183,7 @@ impl Mirror {
         }
         // What was copied before the list was attested before this index.
         self.proposer.linearizable().await?;
-        let wanted = self.wanted(name)?;
+        let wanted = required_copies(self.cx.view(), name)?;
         let old: Vec<Path> =
             listed.keys().filter(|key| !wanted.contains_key(*key)).cloned().collect();
         for key in old {
@@ -220,37 +191,6 @@ impl Mirror {
             listed.remove(&key);
         }
         Ok(listed)
-    }
-
-    /// Returns everything that is in other buckets than the one of the copies.
-    fn wanted(&self, rescue: &str) -> Result<BTreeMap<Path, RequiredCopy>, Error> {
-        let (view, mut all) = (self.cx.view(), BTreeMap::new());
-        for dataset in catalog::stored(view)? {
-            if bucket_of(&dataset.bucket) == rescue {
-                continue;
-            }
-            let (key, bucket) = (dataset.dataset, Arc::<str>::from(dataset.bucket));
-            for record in catalog::files(view, key, LogIndex::MAX)? {
-                let Some(attested) = record.attested() else { continue };
-                let len_bytes = attested.digest.len_bytes;
-                let content = Content::File(key, record.file);
-                let one = RequiredCopy { bucket: Arc::clone(&bucket), len_bytes, content };
-                all.insert(file_key(key, &record), one);
-            }
-        }
-        for (name, bucket) in places(view)? {
-            if bucket.as_ref() == rescue {
-                continue;
-            }
-            for (_, record) in catalog::blobs(view, &name, "", usize::MAX)? {
-                for (key, len_bytes) in blob_chunks::objects_of(&record.blob) {
-                    let (bucket, content) =
-                        (Arc::clone(&bucket), Content::Blob(record.blob.clone()));
-                    all.insert(key, RequiredCopy { bucket, len_bytes, content });
-                }
-            }
-        }
-        Ok(all)
     }
 
     /// Reads what there is to be a copy of; nothing when it went since it was listed.
@@ -267,10 +207,6 @@ impl Mirror {
             }
         }
     }
-}
-
-fn bytes(all: &BTreeMap<Path, RequiredCopy>) -> u64 {
-    all.values().map(|wanted| wanted.len_bytes).sum()
 }
 
 async fn put(rescue: &Rescue, key: &Path, bytes: Bytes) -> Result<(), Error> {

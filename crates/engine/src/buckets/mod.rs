@@ -2,6 +2,7 @@
 
 #[cfg(not(simulation))]
 pub(crate) mod admin;
+pub(crate) mod backlog;
 pub(crate) mod blob_chunks;
 pub(crate) mod blobs;
 #[cfg(not(simulation))]

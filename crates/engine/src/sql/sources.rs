@@ -149,6 +149,6 @@ impl BucketSource for BucketRegistry {
     }
 
     fn copies(&self) -> Option<Copies> {
-        self.copies()
+        crate::buckets::backlog::current(self)
     }
 }

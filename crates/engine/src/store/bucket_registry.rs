@@ -3,7 +3,7 @@
 //! A bucket's marker is checked before anything is written to it or deleted from it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use alluvium_metastore::RocksStore;
@@ -14,6 +14,7 @@ use alluvium_storage::{
     Bucket, BucketIdentity, BucketKind, Copies, DiskCache, Journal, Opening, Outages, Rescue,
 };
 use alluvium_types::{BucketName, BucketPlace, ErrorKind, LogIndex, bucket_of};
+use object_store::path::Path;
 use uuid::Uuid;
 
 use crate::api::DEFAULT_BUCKET;
@@ -48,6 +49,23 @@ pub(crate) struct BucketRegistry {
     outages: Outages,
     // How far the copies are; written by the task that makes them, held for a copy only.
     copies: Arc<Mutex<Option<Copies>>>,
+    listing: Arc<Mutex<Option<Listing>>>,
+}
+
+/// The copies in the rescue bucket as they were listed, and those that this node has made since.
+#[derive(Debug)]
+pub(crate) struct Listing {
+    pub(crate) bucket: String,
+    /// The entry that gave the bucket its location.
+    pub(crate) changed_at: LogIndex,
+    pub(crate) lengths: BTreeMap<Path, u64>,
+    pub(crate) listed_at_ns: u64,
+}
+
+impl Listing {
+    pub(crate) fn is_of(&self, bucket: &str, changed_at: LogIndex) -> bool {
+        self.bucket == bucket && self.changed_at == changed_at
+    }
 }
 
 /// A bucket, and the entry that put it there; zero when it is not of the log.
@@ -94,6 +112,7 @@ impl BucketRegistry {
             lifecycle,
             outages: Outages::new(config.machine.clock()),
             copies: Arc::default(),
+            listing: Arc::default(),
         };
         // One of the log that is wrong stops no start: whoever needs it is told.
         for name in names {
@@ -130,7 +149,7 @@ impl BucketRegistry {
         &self.outages
     }
 
-    /// Says how far the copies are; nothing when there are to be none. What was counted in another bucket tells nothing of this one.
+    /// Returns the mirror's last report on the current rescue bucket, if there is such a bucket.
     pub(crate) fn copies(&self) -> Option<Copies> {
         let bucket = catalog::rescue(self.store.as_ref()).ok().flatten()?.to_string();
         let known = self.noted_copies().filter(|known| known.bucket == bucket);
@@ -138,6 +157,14 @@ impl BucketRegistry {
             let problem = Some("the copies have not been checked yet".to_owned());
             Copies { bucket, problem, ..Copies::default() }
         }))
+    }
+
+    pub(crate) fn listing(&self) -> MutexGuard<'_, Option<Listing>> {
+        self.listing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn view(&self) -> &dyn View {
+        self.store.as_ref()
     }
 
     /// Returns what was noted last.

@@ -1,0 +1,30 @@
+"""Members that are alive but wrong, and objects that are lost."""
+
+import json
+import os
+import urllib.request
+
+from support import wait_for
+
+
+def add_bucket(node, name, directory):
+    directory.mkdir()
+    node.cli("bucket", "add", name, directory.as_uri())
+
+
+def test_quick_the_rescue_backlog_counts_what_was_just_written(serve, tmp_path):
+    node = serve()
+    for name in ("hot", "cold"):
+        add_bucket(node, name, tmp_path / name)
+    node.cli("bucket", "rescue", "cold")
+
+    def copies():
+        return json.loads(node.http("/storage/rescue")[1])["copies"]
+
+    wait_for(lambda: copies().get("problem"), None)
+    node.sql("ALTER SYSTEM PAUSE JOB rescue")
+    url, headers = node.url + "/storage/buckets/hot/objects/a", {"Content-Type": "image/png"}
+    request = urllib.request.Request(url, os.urandom(100), headers, method="PUT")
+    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).close()
+    assert (copies()["objects"], copies()["missing"]) == (1, 1)
+    assert node.metric("copies_missing") == 1
