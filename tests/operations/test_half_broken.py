@@ -4,6 +4,7 @@ import json
 import os
 import urllib.request
 
+import pytest
 from support import wait_for
 
 
@@ -28,3 +29,23 @@ def test_quick_the_rescue_backlog_counts_what_was_just_written(serve, tmp_path):
     urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).close()
     assert (copies()["objects"], copies()["missing"]) == (1, 1)
     assert node.metric("copies_missing") == 1
+
+
+@pytest.mark.parametrize("cache", ["0", "1GiB"])
+def test_a_lost_object_is_restored_from_the_cache_or_keeps_its_alarm(serve, tmp_path, cache):
+    node = serve("--answer-cache=0", "--delta-lake=off", f"--disk-cache={cache}")
+    add_bucket(node, "lake", tmp_path / "lake")
+    node.sql("CREATE TABLE t WITH (bucket = 'lake') AS SELECT 7 AS id")
+    node.cli("seal", "t")
+    assert node.rows("SELECT * FROM t WHERE id % 2 = 1") == [(7,)]
+    (file,) = tmp_path.rglob("*.parquet")
+    content = file.read_bytes()
+    file.unlink()
+    node.failure("verify")
+    node.kill()
+    node.start()
+    if cache == "0":
+        wait_for(node.alarms, {("corruption", "table t")})
+        file.write_bytes(content)
+    wait_for(node.alarms, set())
+    assert file.read_bytes() == content

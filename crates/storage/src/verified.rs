@@ -87,6 +87,13 @@ impl VerifiedFile {
         Self { bucket, key: copy_key(&self.key), digest, rescue: None, cache: None }
     }
 
+    /// Reads through a disk cache, if the bucket is shared.
+    #[must_use]
+    pub fn cached_in(self, cache: &Arc<DiskCache>) -> Self {
+        let is_used = self.bucket.kind() == BucketKind::Shared && cache.is_on();
+        Self { cache: is_used.then(|| Arc::clone(cache)), ..self }
+    }
+
     pub(crate) fn bucket_name(&self) -> &str {
         self.bucket.name()
     }

@@ -45,6 +45,11 @@ mod slow {
     }
 
     #[test]
+    fn half_broken_members() {
+        pytest(&["test_half_broken.py", "-k", "not quick"]);
+    }
+
+    #[test]
     fn distributed_queries() {
         pytest(&["test_distributed.py", "-k", "not quick"]);
     }

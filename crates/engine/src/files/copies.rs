@@ -91,8 +91,9 @@ impl FileInventory {
         read.ok()
     }
 
-    /// Puts a file back that is missing or damaged, from where its dataset was before or from its copy; says whether it did. In a bucket
-    /// that others see, a damaged one only where there are copies: whoever reads it meanwhile goes on from these.
+    /// Restores a missing or corrupt file from the table's previous bucket, the rescue bucket or the
+    /// disk cache, and returns whether it did. A corrupt one in a shared bucket is replaced only if
+    /// there is a rescue bucket, which serves the reads meanwhile.
     pub(crate) async fn restore_from_copy(
         &self,
         dataset: DatasetKey,
@@ -115,9 +116,13 @@ impl FileInventory {
         let bucket = context.bucket.name();
         // A place without its marker lacks every file, and is not ours.
         self.buckets.bucket_in_use(bucket).await?;
-        let Some(bytes) = self.read_copy(dataset, bucket, &key, &digest).await else {
-            return Ok(false);
-        };
+        let mut bytes = self.read_copy(dataset, bucket, &key, &digest).await;
+        if bytes.is_none() {
+            let file = VerifiedFile::new(context.bucket.clone(), key.clone(), Arc::new(digest))?;
+            let file = file.cached_in(&self.buckets.cache);
+            bytes = file.read_in_time(0..file.len_bytes()).await.ok();
+        }
+        let Some(bytes) = bytes else { return Ok(false) };
         match context.bucket.kind() {
             BucketKind::PerNode => context.bucket.set_aside(&key).await?,
             BucketKind::Shared if context.bucket.head(&key).await?.is_none() => {}

@@ -1,7 +1,7 @@
 //! Corruption that `verify`, the scrub or a read has found, and its repair.
 //!
 //! A finding is removed only when its object was read again and found intact, or no longer exists.
-//! Findings are kept in memory; after a restart, the next scrub finds what is still corrupt.
+//! Those of data files outlast a restart; the next scrub finds the others again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,6 +18,7 @@ use crate::export::delta_lake::DeltaExporter;
 use crate::export::lance::exporter::LanceExporter;
 use crate::files::inventory::FileInventory;
 use crate::holders;
+use crate::integrity::known_corrupt::KnownCorrupt;
 use crate::integrity::scrub::{Scrub, unpaced};
 use crate::job_runner::JobRunner;
 use crate::log::lost_entries::rows_in_gaps;
@@ -49,7 +50,7 @@ pub(crate) enum Corrupt {
 }
 
 impl Corrupt {
-    fn file(self) -> Option<FileId> {
+    pub(super) fn file(self) -> Option<FileId> {
         if let Self::File(_, file) = self { Some(file) } else { None }
     }
 
@@ -107,6 +108,7 @@ impl FailedReads {
 #[derive(Debug)]
 pub(crate) struct Integrity {
     pub(crate) findings: Findings,
+    pub(crate) known_corrupt: KnownCorrupt,
     pub(crate) failed_reads: Arc<FailedReads>,
     pub(crate) scrub: Scrub,
     pub(crate) log_reader: Reader,

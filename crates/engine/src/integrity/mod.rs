@@ -1,6 +1,7 @@
 //! Finding and repairing corruption: at startup, on a running node, and in a closed directory.
 
 pub(crate) mod findings;
+pub(crate) mod known_corrupt;
 mod lance_check;
 pub(crate) mod log_repair;
 pub(crate) mod offline;

@@ -51,6 +51,7 @@ impl Integrity {
             }
         }
         self.clear_verified(began_ns);
+        self.store_findings().await;
         Ok(DetailedVerifyReport { report, lance_tables })
     }
 

@@ -186,7 +186,9 @@ impl Node {
         }
         tasks.into_iter().for_each(|task| self.spawn(task));
         // Their reads must not delay anything else.
-        let recheck = replica.until_stopped("recheck", async move { checker.recheck().await });
+        let recheck = replica.until_stopped("recheck", async move {
+            futures::future::join(checker.recheck(), checker.persist_findings()).await;
+        });
         for task in [replica.periodic(Arc::clone(integrity), ScrubJob::default()), recheck] {
             self.parts.tasks.when_idle(task.name, task.future);
         }
@@ -244,6 +246,7 @@ impl Parts {
         });
         let integrity = Arc::new(Integrity {
             findings: Findings::default(),
+            known_corrupt: Default::default(),
             failed_reads: Arc::default(),
             scrub: Scrub::default(),
             log_reader,

@@ -319,6 +319,10 @@ impl DataDir {
         self.root.join("bucket-errors")
     }
 
+    pub(crate) fn corrupt_files(&self) -> PathBuf {
+        self.root.join("corrupt-files")
+    }
+
     pub(crate) fn cache(&self) -> PathBuf {
         self.root.join("cache")
     }
