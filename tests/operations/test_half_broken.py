@@ -2,10 +2,11 @@
 
 import json
 import os
+import shutil
 import urllib.request
 
 import pytest
-from support import wait_for
+from support import Server, wait_for
 
 
 def add_bucket(node, name, directory):
@@ -49,3 +50,26 @@ def test_a_lost_object_is_restored_from_the_cache_or_keeps_its_alarm(serve, tmp_
         file.write_bytes(content)
     wait_for(node.alarms, set())
     assert file.read_bytes() == content
+
+
+def test_a_node_starts_and_erases_without_its_cache_directory(serve, tmp_path):
+    node = serve()
+    add_bucket(node, "lake", tmp_path / "lake")
+    node.sql("CREATE TABLE t (id int PRIMARY KEY) WITH (bucket = 'lake')")
+    node.sql("INSERT INTO t VALUES (1), (2)")
+    node.cli("seal", "t")
+    node.kill()
+    shutil.rmtree(node.data / "cache", ignore_errors=True)
+    (node.data / "cache").write_text("")
+    node.start()
+    assert node.alarms() == {("job_failing", "disk cache")}
+    node.cli("erase", "t", "--key", "1")
+    assert node.rows("SELECT * FROM t") == [(2,)]
+
+
+def test_a_learner_does_not_bootstrap_a_cluster():
+    node = Server("--learner", peer=True)
+    try:
+        assert "--join" in node.refusal()
+    finally:
+        shutil.rmtree(node.directory)

@@ -165,7 +165,12 @@ impl DiskCache {
         let mut index = self.index();
         (index.blocks, index.by_use, index.usage.bytes) = Default::default();
         drop(index);
-        let Some(entries) = unless_missing(fs::read_dir(&self.directory))? else { return Ok(()) };
+        let entries = match unless_missing(fs::read_dir(&self.directory)) {
+            Ok(Some(entries)) => entries,
+            Ok(None) => return Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Ok(()),
+            Err(error) => return Err(error),
+        };
         for entry in entries {
             let entry = entry?;
             if entry.file_name().to_str().and_then(block_named).is_some() {

@@ -69,7 +69,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         }
         oidc.iter().for_each(|oidc| node.trust_issuer(Arc::clone(oidc)));
         announcer.accept_token(&node).await?;
-        storage.apply(&node).await?;
+        storage.apply(&node).await;
         node.set_assume_stable_keys(arguments.assume_stable_keys);
         node.set_distribution(Distribution::named(&arguments.distributed).unwrap_or_default());
         if let Some((place, every, keep)) = backups.clone() {
@@ -157,11 +157,16 @@ impl Storage {
         })
     }
 
-    async fn apply(&self, node: &Node) -> Result<(), Failure> {
+    async fn apply(&self, node: &Node) {
         self.drop_grace.into_iter().for_each(|grace| node.set_drop_grace(grace));
         node.set_learner_timeout(self.learner_timeout);
         node.set_writes_by_reference(self.writes_by_reference);
-        Ok(node.set_disk_cache(self.disk_cache_bytes).await?)
+        if let Err(error) = node.set_disk_cache(self.disk_cache_bytes).await {
+            tracing::warn!(
+                error = alluvium_server::failures::chain(&error),
+                "the disk cache is off"
+            );
+        }
     }
 }
 

@@ -83,7 +83,7 @@ pub(crate) async fn identify(
         let (node_id, cluster_id) = (known.node_id, Some(known.cluster_id));
         return Ok((wanted, NewIdentity { node_id, cluster_id, joined: known.joined }));
     }
-    if peer.join.is_empty() && certified.is_some() && !peer.found {
+    if peer.join.is_empty() && (certified.is_some() || peer.learner) && !peer.found {
         return Err(Error::NotFounded { path: config.data_dir.clone() });
     }
     if peer.join.is_empty() {

@@ -437,7 +437,7 @@ pub enum Error {
     },
     /// A new directory with a certificate was told neither to join nor to bootstrap its cluster.
     #[error(
-        "data directory {path} is new and must either join or bootstrap the cluster named in its certificate"
+        "data directory {path} is new; a learner, or a node with a certificate, must either join or bootstrap a cluster explicitly"
     )]
     NotFounded {
         /// The directory.

@@ -64,7 +64,7 @@ impl HealthChecker {
         }
     }
 
-    fn disk_command(&self) -> String {
+    pub(super) fn disk_command(&self) -> String {
         format!("df -h {}", self.directory_argument())
     }
 

@@ -34,6 +34,8 @@ pub(crate) type CertificateSource = Box<dyn Fn() -> Vec<u8> + Send + Sync>;
 pub(crate) struct Probes {
     pub(crate) schedule: OnceLock<Schedule>,
     pub(crate) certificate: OnceLock<CertificateSource>,
+    /// Why the disk cache could not be set up.
+    pub(crate) cache_failure: watch::Sender<Option<String>>,
     pub(super) resources: Mutex<Option<Measurement>>,
     found: watch::Sender<Found>,
 }
@@ -132,6 +134,15 @@ impl HealthChecker {
                 format!("{name} certificate"),
                 message,
                 "alluvium certs --help",
+            ));
+        }
+        if let Some(error) = self.probes.cache_failure.borrow().as_deref() {
+            let message = self.detailed("it cannot be used", error);
+            alarms.push(Alarm::new(
+                AlarmKind::JobFailing,
+                "disk cache",
+                message,
+                self.disk_command(),
             ));
         }
         let found = self.probes.found.borrow();

@@ -13,7 +13,7 @@ use crate::buckets::admin::{BucketAdmin, BucketInfo};
 use crate::buckets::blobs::{BlobInfo, BlobRead, BlobStore, BlobWriter};
 use crate::buckets::migration::Migrator;
 use crate::buckets::request_log::RequestLog;
-use crate::error::Error;
+use crate::error::{Error, error_chain};
 use crate::node::Node;
 use crate::replica::Task;
 
@@ -25,9 +25,11 @@ impl Node {
     /// across restarts. It is off until this is called; zero also empties it.
     ///
     /// # Errors
-    /// If the cache's directory cannot be used.
+    /// If the cache's directory cannot be used. The node works without it, and raises an alarm.
     pub async fn set_disk_cache(&self, bytes: u64) -> Result<(), Error> {
-        self.replica().inventory.on_cache(move |cache| cache.set_limit(bytes)).await
+        let set = self.replica().inventory.on_cache(move |cache| cache.set_limit(bytes)).await;
+        self.parts.probes.cache_failure.send_replace(set.as_ref().err().map(|it| error_chain(it)));
+        set
     }
 
     /// Sets whether the large writes that this node receives for shared buckets bypass the log,
