@@ -1,5 +1,5 @@
-//! Leadership transfer without a command: at shutdown, in quarantine, and when the leader's disk is
-//! full or slow.
+//! Leadership transfer without a command: at shutdown, in quarantine, when the leader's disk is
+//! full or slow, and when it is isolated.
 //!
 //! Every write waits for the leader's disk. One slow measurement does not count, because a busy
 //! machine is slow now and then.
@@ -25,10 +25,12 @@ const SLOW_POLLS: u32 = 3;
 
 /// Which voters may take over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Target {
+enum Target<'a> {
     Any,
     /// Otherwise members with full disks would pass the leadership around forever.
     Writable,
+    /// The same, among these nodes.
+    OneOf(&'a [u64]),
 }
 
 /// How far this node's disk is behind what a majority has synced.
@@ -53,7 +55,13 @@ impl Membership {
         self.step_down_for(Target::Any).await;
     }
 
-    async fn step_down_for(&self, target: Target) {
+    /// As [`Self::step_down`], if one of `nodes` can take over.
+    #[cfg(not(simulation))]
+    pub(crate) async fn step_down_for_one_of(&self, nodes: &[u64]) {
+        self.step_down_for(Target::OneOf(nodes)).await;
+    }
+
+    async fn step_down_for(&self, target: Target<'_>) {
         if self.cx.is_single_node() || self.cx.raft.settle_role().await.is_err() || !self.cx.leads()
         {
             // A node that stopped on a fault must end at once, and can hand over nothing.
@@ -94,7 +102,7 @@ impl Membership {
 
     /// Returns the voter that answers, is believed and lacks least. One that leads since just now has heard of nobody yet, and waits
     /// for the first answer, within the time that a dead voter would be silent.
-    async fn transfer_target(&self, target: Target) -> Option<Member> {
+    async fn transfer_target(&self, target: Target<'_>) -> Option<Member> {
         let own = self.cx.node_id();
         let silent_max = self.cx.heartbeats(SILENT_MAX);
         let patience = u64::try_from(self.cx.heartbeats(FIRST_ANSWER_MAX).as_nanos());
@@ -109,7 +117,10 @@ impl Membership {
             for other in answering {
                 let (peers, within) =
                     (self.cx.peers.as_ref()?, self.cx.heartbeats(FIRST_ANSWER_MAX));
-                if target == Target::Writable && peers.refuses_writes(&other.peer(), within).await {
+                if matches!(target, Target::OneOf(nodes) if !nodes.contains(&other.node)) {
+                    continue;
+                }
+                if target != Target::Any && peers.refuses_writes(&other.peer(), within).await {
                     continue;
                 }
                 if !self.is_in_quarantine(&other, FIRST_ANSWER_MAX).await {

@@ -54,6 +54,8 @@ pub(crate) struct Membership {
     pub(crate) health: watch::Sender<Bytes>,
     /// Whether the leader that this node follows lacks a majority.
     pub(crate) leader_lacks_quorum: AtomicBool,
+    /// The leader whose heartbeats arrive, but to which this node cannot connect.
+    pub(crate) unreachable_leader: watch::Sender<Option<u64>>,
     pub(crate) proposer: Proposer,
     pub(crate) inventory: Arc<FileInventory>,
     pub(crate) cx: Arc<Context>,

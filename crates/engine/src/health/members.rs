@@ -13,6 +13,7 @@ use alluvium_types::LogIndex;
 use alluvium_types::codec::FORMAT_VERSION;
 use futures::future::join_all;
 
+use super::probes::Probes;
 use super::report::Report;
 use crate::api::Member;
 use crate::health::HealthChecker;
@@ -26,7 +27,7 @@ const SILENT_HEARTBEATS_MAX: u32 = 30;
 /// Log entries that a member may be behind the leader.
 const BEHIND_ENTRIES_MAX: u64 = 10_000;
 
-const CLUSTER_STATUS: &str = "alluvium cluster status";
+pub(super) const CLUSTER_STATUS: &str = "alluvium cluster status";
 const REINSTALL: &str = "alluvium cluster reinstall";
 
 /// The result of the last poll of the other members.
@@ -41,6 +42,8 @@ struct Poll {
     quarantined: BTreeSet<u64>,
     /// The report of each member that responded, learners included.
     reports: BTreeMap<u64, MemberReport>,
+    /// The buckets that each of those cannot reach.
+    unreachable: BTreeMap<u64, BTreeSet<String>>,
 }
 
 /// A member of the cluster, with what it last reported about itself.
@@ -73,6 +76,12 @@ impl PeerStatus {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).reports.contains_key(&node)
     }
 
+    /// Returns whether a member cannot reach a bucket that this node reaches.
+    pub(crate) fn lacks_bucket(&self, node: u64, own: &Probes) -> bool {
+        let poll = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        poll.unreachable.get(&node).into_iter().flatten().any(|it| !own.is_unreachable(it))
+    }
+
     pub(super) fn reports(&self) -> BTreeMap<u64, MemberReport> {
         self.last().reports
     }
@@ -101,8 +110,13 @@ impl HealthChecker {
             let is_quarantined = |node: &u64| reports.get(node).is_some_and(|it| it.is_quarantined);
             let quarantined = voters.filter(is_quarantined).collect();
             let progress = progress.unwrap_or_default();
-            let poll = Poll { progress, quarantined, reports };
+            let unreachable = reports
+                .iter()
+                .map(|(node, it)| (*node, Report::of(it).buckets.unreachable))
+                .collect();
+            let poll = Poll { progress, quarantined, reports, unreachable };
             *self.peer_status.0.lock().unwrap_or_else(PoisonError::into_inner) = poll;
+            self.step_down_if_unreachable().await;
             tokio::time::sleep(POLL_EVERY).await;
         }
     }

@@ -23,6 +23,7 @@ use crate::runtime::tasks::RequestPanics;
 mod alarm;
 mod checks;
 mod consumers;
+mod isolation;
 pub(crate) mod members;
 pub(crate) mod probes;
 mod report;
@@ -72,6 +73,7 @@ impl HealthChecker {
         let mut alarms =
             [self.task_alarms(), self.corruption_alarms(), self.job_alarms(), self.probe_alarms()]
                 .concat();
+        alarms.extend(self.unreachable_leader_alarm());
         alarms.extend(self.write_alarm().into_iter().chain(self.disk_alarm()));
         alarms
     }

@@ -2,6 +2,7 @@
 //!
 //! These fail while no request uses them, so a background task probes them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
@@ -12,6 +13,7 @@ use futures::future::join_all;
 use tokio::sync::watch;
 use x509_parser::pem::Pem;
 
+use super::report::Reachability;
 use super::{Alarm, AlarmKind, HealthChecker};
 use crate::backup::{self, Schedule};
 use crate::error::error_chain;
@@ -43,9 +45,25 @@ pub(crate) struct Probes {
 #[derive(Default)]
 struct Found {
     /// Each unreachable bucket, with the error.
-    buckets: Vec<(String, String)>,
+    buckets: BTreeMap<String, String>,
+    reached: BTreeSet<String>,
+    /// The buckets that failed in two rounds, although another member reaches them. After one
+    /// round, the others may not have noticed an outage yet.
+    isolated_from: BTreeSet<String>,
     /// The time without a backup, if that is too long.
     overdue: Option<Duration>,
+}
+
+impl Probes {
+    pub(super) fn is_unreachable(&self, bucket: &str) -> bool {
+        self.found.borrow().buckets.contains_key(bucket)
+    }
+
+    pub(super) fn reachability(&self) -> Reachability {
+        let found = self.found.borrow();
+        let unreachable = found.buckets.keys().cloned().collect();
+        Reachability { reached: found.reached.clone(), unreachable }
+    }
 }
 
 impl fmt::Debug for Probes {
@@ -60,15 +78,29 @@ impl HealthChecker {
         let (mut newest_ms, mut leads_since_ms) = (None, self.cx.clock.wall_ms());
         loop {
             tokio::time::sleep(PROBE_EVERY).await;
-            let names = self.inventory.buckets.names().unwrap_or_default();
-            let buckets = join_all(names.into_iter().map(|it| self.probe_bucket(it))).await;
+            self.probe_buckets().await;
             if !self.cx.leads() {
                 (newest_ms, leads_since_ms) = (None, self.cx.clock.wall_ms());
             }
             let overdue = self.probe_backups(&mut newest_ms, leads_since_ms).await;
-            self.probes
-                .found
-                .send_replace(Found { buckets: buckets.into_iter().flatten().collect(), overdue });
+            self.probes.found.send_modify(|found| found.overdue = overdue);
+        }
+    }
+
+    async fn probe_buckets(&self) {
+        let mut reached = self.inventory.buckets.names().unwrap_or_default();
+        let failed = join_all(reached.iter().map(|it| self.probe_bucket(it.clone()))).await;
+        let buckets = BTreeMap::from_iter(failed.into_iter().flatten());
+        reached.retain(|name| !buckets.contains_key(name));
+        let is_isolated =
+            |name: &&String| self.probes.is_unreachable(name) && self.is_reached_elsewhere(name);
+        let isolated_from = BTreeSet::from_iter(buckets.keys().filter(is_isolated).cloned());
+        let is_isolated = !isolated_from.is_empty();
+        self.probes.found.send_modify(|found| {
+            *found = Found { buckets, reached: reached.clone(), isolated_from, ..*found };
+        });
+        if is_isolated {
+            self.step_down_for_buckets(&reached).await;
         }
     }
 
@@ -152,12 +184,9 @@ impl HealthChecker {
             } else {
                 "a bucket".to_owned()
             };
-            alarms.push(Alarm::new(
-                AlarmKind::BucketUnreachable,
-                object,
-                self.detailed("it cannot be reached", error),
-                LIST_BUCKETS,
-            ));
+            let message = self.detailed("it cannot be reached", error);
+            let alarm = Alarm::new(AlarmKind::BucketUnreachable, object, message, LIST_BUCKETS);
+            alarms.push(Alarm { blocks_readiness: found.isolated_from.contains(name), ..alarm });
         }
         if let Some(age) = found.overdue {
             let message = format!("no backup has been made for {}", roughly(age.as_secs()));

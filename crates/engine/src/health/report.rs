@@ -2,6 +2,8 @@
 //!
 //! It is JSON and never stored. Members of other versions read it, so fields are only added.
 
+use std::collections::BTreeSet;
+
 use alluvium_peer::MemberReport;
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +20,17 @@ pub(super) struct Report {
     /// The same alarms, for users who may not read every table.
     redacted: Vec<Relayed>,
     pub(super) resources: Option<Resources>,
+    /// The leader whose heartbeats arrive, but to which no connection succeeds.
+    pub(super) unreachable_leader: Option<u64>,
+    pub(super) buckets: Reachability,
+}
+
+/// The result of a member's last probe of its buckets, by name.
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Reachability {
+    pub(super) reached: BTreeSet<String>,
+    pub(super) unreachable: BTreeSet<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -42,6 +55,8 @@ impl HealthChecker {
             detailed: self.to_relay(),
             redacted: anonymous.to_relay(),
             resources: self.resources(),
+            unreachable_leader: self.membership.unreachable_leader(),
+            buckets: self.probes.reachability(),
         };
         self.membership
             .health

@@ -91,6 +91,7 @@ impl Cluster for QueryCluster {
     fn members(&self) -> Vec<(u64, bool)> {
         let Some(parts) = self.parts.upgrade() else { return Vec::new() };
         let others = parts.replica.cx.other_members().into_iter();
+        let others = others.filter(|it| !parts.peer_status.lacks_bucket(it.node, &parts.probes));
         others.map(|member| (member.node, parts.peer_status.responds(member.node))).collect()
     }
 

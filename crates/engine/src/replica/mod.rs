@@ -105,6 +105,7 @@ impl Replica {
             client_urls: Arc::default(),
             health: watch::Sender::default(),
             leader_lacks_quorum: AtomicBool::new(false),
+            unreachable_leader: watch::Sender::default(),
             proposer: proposer.clone(),
             inventory: Arc::clone(&inventory),
             cx: Arc::clone(cx),

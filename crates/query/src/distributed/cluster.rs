@@ -34,7 +34,7 @@ pub trait Cluster: Send + Sync {
     /// Returns a random id for a query.
     fn query_id(&self) -> u128;
 
-    /// Returns the other members, each with whether it has responded lately.
+    /// Returns the other members that can work, each with whether it has responded lately.
     fn members(&self) -> Vec<(u64, bool)>;
 
     /// Returns the connection to a member.
