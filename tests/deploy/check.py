@@ -40,7 +40,21 @@ def container_args(name, kind):
     if kind == "StatefulSet":
         assert workload["spec"]["updateStrategy"] == {"type": "OnDelete"}
         assert 5432 in [port["port"] for port in documents[0]["spec"]["ports"]]
-    return workload["spec"]["template"]["spec"]["containers"][0]["args"]
+    pod = workload["spec"]["template"]["spec"]
+    check_restricted(pod)
+    return pod["containers"][0]["args"]
+
+
+def check_restricted(pod):
+    """Checks the Pod Security level `restricted`."""
+    security = pod["securityContext"]
+    assert security["runAsNonRoot"] and security["runAsUser"] != 0
+    assert security["seccompProfile"] == {"type": "RuntimeDefault"}
+    assert not any(name.startswith("host") for name in pod)
+    assert all(it.keys() <= {"name", "secret", "persistentVolumeClaim"} for it in pod["volumes"])
+    unprivileged = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+    for container in pod["containers"] + pod.get("initContainers", []):
+        assert container["securityContext"] == unprivileged
 
 
 def unit_args(root):

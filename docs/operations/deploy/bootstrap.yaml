@@ -21,7 +21,11 @@ spec:
       restartPolicy: Never
       automountServiceAccountToken: false
       enableServiceLinks: false
-      securityContext: { runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        fsGroup: 10001
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: alluvium
           image: alluvium:0.1.0
@@ -34,6 +38,9 @@ spec:
             - --peer-ca=/etc/alluvium/ca.crt
             - --peer-cert=/etc/alluvium/alluvium-0.crt
             - --peer-key=/etc/alluvium/alluvium-0.key
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/alluvium }
             - { name: certificates, mountPath: /etc/alluvium, readOnly: true }
