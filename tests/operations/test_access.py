@@ -188,3 +188,38 @@ def test_oidc_tokens_of_every_algorithm_are_verified(serve, mock):
         assert status(node, token(header, sign, b"x")) == 401, alg
     assert status(node, token(header | {"crit": ["unknown"]}, sign)) == 401
     assert status(node, token(header | {"nonce": 7, "other": {"a": 1}}, sign)) == 200
+
+
+def test_oidc_checks_are_relaxed_only_by_their_settings(serve, mock, tmp_path):
+    alg, public, sign = next(signers())
+    keys, is_up = json.dumps({"keys": [public]}), []
+
+    class Issuer(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200 if is_up else 503)
+            self.end_headers()
+            document = {"issuer": issuer, "jwks_uri": issuer + "/keys"} | json.loads(keys)
+            self.wfile.write(json.dumps(document).encode())
+
+    def login(node, **changes):
+        claims = {"iss": issuer, "aud": "lake", "email": "admin", "exp": time.time() + 600}
+        # As long as Entra's list of groups gets.
+        claims["groups"] = [f"{it:036}" for it in range(200)]
+        text = f"{encoded({'alg': alg})}.{encoded(claims | changes)}"
+        return status(node, f"{text}.{encoded(sign(text.encode()))}")
+
+    issuer, verified = mock(Issuer), {"email_verified": True}
+    flags = "--auth", "--oidc-issuer", issuer, "--oidc-audience=lake", "--oidc-claim=email"
+    strict = serve(*flags)
+    assert login(strict, **verified) == 503
+    (file := tmp_path / "keys.json").write_text(keys)
+    relaxing = "--oidc-issuer-alias=other", "--oidc-audience-claim=client_id"
+    relaxed = serve(*flags, *relaxing, "--oidc-unverified-email", "--oidc-keys", file)
+    assert login(relaxed, iss="other", aud=None, client_id="lake") == 200
+    assert login(relaxed, iss="third", client_id="lake") == login(relaxed, client_id="x") == 401
+    is_up.append(True)
+    wait_for(lambda: login(strict, **verified), 200)
+    assert login(strict, xms_edov=True) == login(strict, email_verified="true") == 200
+    wrong = [{}, {"xms_edov": False}, {"email_verified": "false"}, verified | {"iss": "other"}]
+    wrong += [verified | {"aud": None, "client_id": "lake"}]
+    assert [it for it in wrong if login(strict, **it) != 401] == []

@@ -50,6 +50,18 @@ pub(crate) struct Serve {
     /// Map a value of that claim to a user; may be repeated [default: the value is the name]
     #[arg(long, value_name = "VALUE=USER", requires = "oidc_issuer", help_heading = SECURITY)]
     pub(crate) oidc_user: Vec<String>,
+    /// Also accept tokens with this value of iss, if the issuer's keys signed them; may be repeated
+    #[arg(long, value_name = "NAME", requires = "oidc_issuer", help_heading = SECURITY)]
+    pub(crate) oidc_issuer_alias: Vec<String>,
+    /// Claim that has the audience [default: aud]
+    #[arg(long, value_name = "CLAIM", requires = "oidc_issuer", help_heading = SECURITY)]
+    pub(crate) oidc_audience_claim: Option<String>,
+    /// Accept the claim email even if the issuer has not verified the address
+    #[arg(long, requires = "oidc_claim", help_heading = SECURITY)]
+    pub(crate) oidc_unverified_email: bool,
+    /// Read the issuer's keys from this file (JWKS) instead of requesting them
+    #[arg(long, value_name = "FILE", requires = "oidc_issuer", help_heading = SECURITY)]
+    pub(crate) oidc_keys: Option<PathBuf>,
     /// Require TLS for all client connections, using this certificate chain (PEM)
     #[arg(long, value_name = "FILE", requires = "tls_key", help_heading = SECURITY)]
     pub(crate) tls_cert: Option<PathBuf>,

@@ -133,9 +133,16 @@ fn oidc_of(arguments: &Serve) -> Result<Option<Arc<Oidc>>, Failure> {
         arguments.oidc_claim.as_deref().unwrap_or("sub"),
         users.collect::<Result<_, _>>()?,
     );
-    Ok(Some(Arc::new(
-        oidc.map_err(|reason| Failure::usage(format!("invalid --oidc-issuer: {reason}")))?,
-    )))
+    let invalid = |flag, reason| Failure::usage(format!("invalid --oidc-{flag}: {reason}"));
+    let mut oidc = oidc
+        .map_err(|reason| invalid("issuer", reason))?
+        .with_aliases(arguments.oidc_issuer_alias.clone())
+        .with_audience_claim(arguments.oidc_audience_claim.as_deref().unwrap_or("aud"))
+        .with_unverified_email(arguments.oidc_unverified_email);
+    if let Some(path) = &arguments.oidc_keys {
+        oidc = oidc.with_key_file(path).map_err(|reason| invalid("keys", reason))?;
+    }
+    Ok(Some(Arc::new(oidc)))
 }
 
 /// The storage settings that a node gets once it is open.

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::UserRecord;
-use alluvium_types::{LogIndex, Secret, UserName};
+use alluvium_types::{ErrorKind, LogIndex, Secret, UserName};
 use futures::FutureExt as _;
 
-use super::oidc::Oidc;
+use super::oidc::{Oidc, Refusal};
 use super::throttle::{Attempt, Throttle};
 use crate::authentication::scram::{Proved, Scram};
 use crate::authentication::secrets::SignInCache;
@@ -132,7 +132,7 @@ impl Authenticator {
         client: Option<IpAddr>,
         token: &str,
     ) -> Result<Option<Identity>, Error> {
-        let reason = match oidc.user_of(token).await {
+        let reason = match oidc.user_of(token, self.cx.clock.wall_ms()).await {
             Ok(name) => {
                 if self.user(&name)?.is_none() {
                     self.refresh_users().boxed().await;
@@ -142,7 +142,12 @@ impl Authenticator {
                 }
                 format!("user {name} does not exist")
             }
-            Err(reason) => reason,
+            Err(Refusal::Invalid(reason)) => reason,
+            Err(Refusal::IssuerUnavailable) => {
+                let message = "cannot verify the token, because the keys of the OIDC issuer cannot be fetched; retry later";
+                let (kind, message) = (ErrorKind::Unavailable, message.to_owned());
+                return Err(alluvium_query::Error::Refused { kind, sqlstate: None, message }.into());
+            }
         };
         // Only the audit log is throttled: the client must learn that it needs a new token.
         if self.admit(client, JWT_START, Attempt::Failure(None)).is_ok() {

@@ -2,6 +2,7 @@
 
 pub(crate) mod authenticator;
 pub(crate) mod oidc;
+mod public_key;
 pub(crate) mod scram;
 pub(crate) mod secrets;
 pub(crate) mod throttle;

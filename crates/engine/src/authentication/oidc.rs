@@ -1,18 +1,19 @@
 //! Bearer tokens of an OpenID Connect issuer, verified against the keys that it publishes.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alluvium_types::UserName;
-use jsonwebtoken::DecodingKey;
-use jsonwebtoken::jwk::{AlgorithmParameters, Jwk};
 use reqwest::Url;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::token::{Token, check_claims};
+use super::public_key::PublicKey;
+use super::token::{Token, check_times, has, is_email_verified};
 use crate::error::error_chain;
+use crate::runtime::blocking::blocking;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Keys are fetched again after this time, so that a withdrawn one stops working.
@@ -27,14 +28,40 @@ const DOCUMENT_BYTES_MAX: usize = 1024 * 1024;
 #[derive(Debug)]
 pub struct Oidc {
     issuer: String,
+    /// Other values of `iss` that are accepted.
+    aliases: Vec<String>,
     audience: String,
+    audience_claim: String,
+    trusts_email: bool,
+    /// Replaces the keys that the issuer publishes.
+    key_file: Option<PathBuf>,
     claim: String,
     /// Users by the value of the claim. If there are none, that value is the user's name.
     users: BTreeMap<String, UserName>,
     client: reqwest::Client,
-    keys: watch::Sender<Option<(Vec<Jwk>, Instant)>>,
-    /// When the last fetch ended. Locked during a fetch.
-    fetched_at: tokio::sync::Mutex<Option<Instant>>,
+    keys: watch::Sender<Option<(Vec<PublicKey>, Instant)>>,
+    /// Locked during a fetch.
+    last_fetch: tokio::sync::Mutex<Option<Fetch>>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Fetch {
+    ended_at: Instant,
+    has_failed: bool,
+}
+
+/// Why a token authenticates no user.
+#[derive(Debug)]
+pub(super) enum Refusal {
+    Invalid(String),
+    /// The keys cannot be fetched, so the token may be valid.
+    IssuerUnavailable,
+}
+
+impl<T: Into<String>> From<T> for Refusal {
+    fn from(reason: T) -> Self {
+        Self::Invalid(reason.into())
+    }
 }
 
 impl Oidc {
@@ -58,61 +85,102 @@ impl Oidc {
         let [issuer, audience, claim] = [issuer, audience, claim].map(str::to_owned);
         Ok(Self {
             issuer,
+            aliases: Vec::new(),
             audience,
+            audience_claim: "aud".to_owned(),
+            trusts_email: false,
+            key_file: None,
             claim,
             users,
             client,
             keys: watch::Sender::default(),
-            fetched_at: None.into(),
+            last_fetch: None.into(),
         })
     }
 
-    /// Returns the user of a token, or why it is invalid.
-    pub(super) async fn user_of(&self, token: &str) -> Result<UserName, String> {
+    /// Also accepts tokens that are signed with the issuer's keys and have one of these as `iss`.
+    #[must_use]
+    pub fn with_aliases(self, aliases: Vec<String>) -> Self {
+        Self { aliases, ..self }
+    }
+
+    /// Reads the audience from this claim instead of `aud`.
+    #[must_use]
+    pub fn with_audience_claim(self, claim: &str) -> Self {
+        Self { audience_claim: claim.to_owned(), ..self }
+    }
+
+    /// Sets whether the claim `email` identifies a user although the issuer has not verified it.
+    #[must_use]
+    pub fn with_unverified_email(self, is_trusted: bool) -> Self {
+        Self { trusts_email: is_trusted, ..self }
+    }
+
+    /// Reads the keys from a file with a JSON Web Key Set, and never contacts the issuer.
+    ///
+    /// # Errors
+    /// If the file cannot be read now, or has no signing key.
+    pub fn with_key_file(self, path: &Path) -> Result<Self, String> {
+        if read_keys(path)?.is_empty() {
+            return Err(format!("{} has no public signing key", path.display()));
+        }
+        Ok(Self { key_file: Some(path.to_owned()), ..self })
+    }
+
+    /// Returns the user of a token.
+    pub(super) async fn user_of(&self, token: &str, now_ms: u64) -> Result<UserName, Refusal> {
         let token = Token::parse(token).ok_or("malformed token")?;
-        let keys = self.keys(token.key_id()).await;
-        let claims = token.verify(&keys.ok_or("the issuer has no such key, or is unreachable")?)?;
-        check_claims(&claims, &self.issuer, &self.audience)?;
+        let claims = token.verify(&self.keys(token.key_id()).await?)?;
+        let mut issuers = self.aliases.iter().chain([&self.issuer]);
+        issuers.any(|it| has(&claims["iss"], it)).ok_or("it is from another issuer")?;
+        has(&claims[&self.audience_claim], &self.audience).ok_or("it is for another audience")?;
+        check_times(&claims, now_ms)?;
         let value =
             claims[&self.claim].as_str().ok_or_else(|| format!("no claim {}", self.claim))?;
-        if self.claim == "email" && claims["email_verified"] != true {
-            return Err("the email address is not verified".to_owned());
+        if self.claim == "email" && !self.trusts_email && !is_email_verified(&claims) {
+            return Err("the email address is not verified".into());
         }
         let user =
             if self.users.is_empty() { value.parse().ok() } else { self.users.get(value).cloned() };
-        user.ok_or_else(|| format!("{value} is mapped to no user"))
+        user.ok_or_else(|| format!("{value} is mapped to no user").into())
     }
 
-    async fn keys(&self, id: Option<&str>) -> Option<Vec<DecodingKey>> {
+    async fn keys(&self, id: Option<&str>) -> Result<Vec<PublicKey>, Refusal> {
         if let Some(keys) = self.cached(id, KEYS_FRESH_FOR) {
-            return Some(keys);
+            return Ok(keys);
         }
-        let mut fetched_at = match (self.fetched_at.try_lock(), self.cached(id, KEYS_VALID_FOR)) {
+        let mut last = match (self.last_fetch.try_lock(), self.cached(id, KEYS_VALID_FOR)) {
             (Ok(turn), _) => turn,
-            (Err(_), Some(keys)) => return Some(keys),
-            (Err(_), None) => self.fetched_at.lock().await,
+            (Err(_), Some(keys)) => return Ok(keys),
+            (Err(_), None) => self.last_fetch.lock().await,
         };
-        if fetched_at.is_none_or(|at| FETCH_PAUSE < at.elapsed()) {
-            match self.fetch_keys().await {
+        if last.is_none_or(|it| FETCH_PAUSE < it.ended_at.elapsed()) {
+            let fetched = self.fetch_keys().await;
+            *last = Some(Fetch { ended_at: Instant::now(), has_failed: fetched.is_err() });
+            match fetched {
                 Ok(keys) => drop(self.keys.send_replace(Some((keys, Instant::now())))),
                 Err(error) => {
                     tracing::warn!(issuer = self.issuer, error, "could not fetch the OIDC keys")
                 }
             }
-            *fetched_at = Some(Instant::now());
         }
-        self.cached(id, KEYS_VALID_FOR)
+        self.cached(id, KEYS_VALID_FOR).ok_or_else(|| match last.is_some_and(|it| it.has_failed) {
+            true => Refusal::IssuerUnavailable,
+            false => "the issuer has no such key".into(),
+        })
     }
 
-    fn cached(&self, id: Option<&str>, age_max: Duration) -> Option<Vec<DecodingKey>> {
+    fn cached(&self, id: Option<&str>, age_max: Duration) -> Option<Vec<PublicKey>> {
         let cached = self.keys.borrow();
         let (keys, _) = cached.as_ref().filter(|(_, at)| at.elapsed() < age_max)?;
-        let named = keys.iter().filter(|it| id.is_none() || it.common.key_id.as_deref() == id);
-        Some(Vec::from_iter(named.filter_map(|it| DecodingKey::from_jwk(it).ok())))
-            .filter(|it| !it.is_empty())
+        let named = keys.iter().filter(|it| id.is_none() || it.id.as_deref() == id);
+        Some(Vec::from_iter(named.cloned())).filter(|it| !it.is_empty())
     }
 
-    async fn fetch_keys(&self) -> Result<Vec<Jwk>, String> {
+    async fn fetch_keys(&self) -> Result<Vec<PublicKey>, String> {
+        if let Some(path) = self.key_file.clone() {
+            return blocking(move || read_keys(&path)).await;
+        }
         let discovery = self
             .get(&format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/')))
             .await?;
@@ -120,14 +188,7 @@ impl Oidc {
             return Err(format!("it calls itself {}", discovery["issuer"]));
         }
         let set = self.get(discovery["jwks_uri"].as_str().ok_or("it has no jwks_uri")?).await?;
-        let keys = set["keys"]
-            .as_array()
-            .ok_or("its key set is malformed")?
-            .iter()
-            .filter(|it| it["use"] != "enc");
-        let keys = keys.filter_map(|it| serde_json::from_value::<Jwk>(it.clone()).ok());
-        // With a published symmetric key, any client could sign.
-        Ok(keys.filter(|it| !matches!(it.algorithm, AlgorithmParameters::OctetKey(_))).collect())
+        Ok(PublicKey::all_of(&set).ok_or("its key set is malformed")?)
     }
 
     async fn get(&self, url: &str) -> Result<Value, String> {
@@ -145,6 +206,13 @@ impl Oidc {
         }
         serde_json::from_slice(&body).map_err(|error| format!("{url} is not JSON: {error}"))
     }
+}
+
+fn read_keys(path: &Path) -> Result<Vec<PublicKey>, String> {
+    let text = std::fs::read_to_string(path);
+    let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let set = serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default();
+    PublicKey::all_of(&set).ok_or_else(|| format!("{} is not a JSON Web Key Set", path.display()))
 }
 
 fn secure_url(text: &str) -> Result<Url, String> {

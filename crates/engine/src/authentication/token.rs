@@ -1,22 +1,19 @@
 //! Verification of a JSON Web Token.
-//!
-//! `jsonwebtoken` only parses keys. Its verification needs a cryptography provider for the whole
-//! process, which a node must not choose for the program that embeds it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
-use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use super::public_key::PublicKey;
 
 const CLOCK_SKEW_SECONDS: f64 = 30.0;
 
 /// The header fields that verification reads. Any other field may have any type.
 #[derive(Deserialize)]
 struct Header {
-    alg: Algorithm,
+    alg: String,
     kid: Option<String>,
     crit: Option<Value>,
 }
@@ -43,39 +40,12 @@ impl<'a> Token<'a> {
     }
 
     /// Returns the claims, if one of the keys has signed them.
-    pub(super) fn verify(&self, keys: &[DecodingKey]) -> Result<Value, &'static str> {
-        if !keys.iter().any(|key| self.is_signed_by(key)) {
+    pub(super) fn verify(&self, keys: &[PublicKey]) -> Result<Value, &'static str> {
+        let (algorithm, message) = (&self.header.alg, self.signed.as_bytes());
+        if !keys.iter().any(|key| key.has_signed(algorithm, message, &self.signature)) {
             return Err("invalid signature");
         }
         decode(self.claims).ok_or("malformed claims")
-    }
-
-    /// A symmetric key signs nothing, because an issuer publishes its keys.
-    fn is_signed_by(&self, key: &DecodingKey) -> bool {
-        let message = self.signed.as_bytes();
-        let rsa = |parameters| match key.kind() {
-            DecodingKeyKind::RsaModulusExponent { n, e } => {
-                RsaPublicKeyComponents { n, e }.verify(parameters, message, &self.signature).is_ok()
-            }
-            DecodingKeyKind::SecretOrDer(_) => false,
-        };
-        let curve = |algorithm: &'static dyn VerificationAlgorithm| {
-            key.try_get_as_bytes().is_ok_and(|point| {
-                UnparsedPublicKey::new(algorithm, point).verify(message, &self.signature).is_ok()
-            })
-        };
-        match (key.family(), self.header.alg) {
-            (AlgorithmFamily::Rsa, Algorithm::RS256) => rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
-            (AlgorithmFamily::Rsa, Algorithm::RS384) => rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
-            (AlgorithmFamily::Rsa, Algorithm::RS512) => rsa(&signature::RSA_PKCS1_2048_8192_SHA512),
-            (AlgorithmFamily::Rsa, Algorithm::PS256) => rsa(&signature::RSA_PSS_2048_8192_SHA256),
-            (AlgorithmFamily::Rsa, Algorithm::PS384) => rsa(&signature::RSA_PSS_2048_8192_SHA384),
-            (AlgorithmFamily::Rsa, Algorithm::PS512) => rsa(&signature::RSA_PSS_2048_8192_SHA512),
-            (AlgorithmFamily::Ec, Algorithm::ES256) => curve(&signature::ECDSA_P256_SHA256_FIXED),
-            (AlgorithmFamily::Ec, Algorithm::ES384) => curve(&signature::ECDSA_P384_SHA384_FIXED),
-            (AlgorithmFamily::Ed, Algorithm::EdDSA) => curve(&signature::ED25519),
-            _ => false,
-        }
     }
 }
 
@@ -83,25 +53,27 @@ fn decode<T: DeserializeOwned>(part: &str) -> Option<T> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
-/// Fails unless the claims are from `issuer`, for `audience`, and valid now.
-pub(super) fn check_claims(
-    claims: &Value,
-    issuer: &str,
-    audience: &str,
-) -> Result<(), &'static str> {
-    let has = |claim: &str, value: &str| {
-        let claim = &claims[claim];
-        claim == value || claim.as_array().is_some_and(|all| all.iter().any(|it| it == value))
-    };
-    let now = jsonwebtoken::get_current_timestamp() as f64;
+/// Returns whether a claim is `value`, or a list that has it.
+pub(super) fn has(claim: &Value, value: &str) -> bool {
+    claim == value || claim.as_array().is_some_and(|all| all.iter().any(|it| it == value))
+}
+
+/// Returns whether the issuer vouches for the claim `email`. Entra does so with `xms_edov`, and
+/// Cognito quotes the boolean.
+pub(super) fn is_email_verified(claims: &Value) -> bool {
+    let is_true = |claim: &Value| claim == true || claim == "true" || claim == "1";
+    is_true(&claims["email_verified"]) || is_true(&claims["xms_edov"])
+}
+
+/// Fails unless the claims are valid at `now_ms`.
+pub(super) fn check_times(claims: &Value, now_ms: u64) -> Result<(), &'static str> {
+    let now = now_ms as f64 / 1_000.0;
     let expiry = claims["exp"].as_f64().ok_or("it has no expiry time")?;
     // Some issuers quote the number.
     let number = |it: &Value| it.as_f64().or_else(|| it.as_str()?.parse().ok());
     let start = if claims["nbf"].is_null() { Some(now) } else { number(&claims["nbf"]) };
     let start = start.ok_or("its start time is malformed")?;
     let checks = [
-        (has("iss", issuer), "it is from another issuer"),
-        (has("aud", audience), "it is for another audience"),
         (now <= expiry + CLOCK_SKEW_SECONDS, "it has expired"),
         (start <= now + CLOCK_SKEW_SECONDS, "it is not valid yet"),
     ];
