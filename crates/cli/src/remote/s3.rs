@@ -202,6 +202,12 @@ impl Objects {
         uploaded.await.map_err(|cause| failed("upload", &self.name(), cause))
     }
 
+    /// A put that is repeated after a lost response finds its own object.
+    async fn has_content(&self, key: &Key, bytes: &[u8]) -> bool {
+        let Ok(found) = self.store.get(key).await else { return false };
+        found.meta.size == bytes.len() as u64 && found.bytes().await.is_ok_and(|it| it == bytes)
+    }
+
     async fn put(&self, path: &Path, key: &Key, existing: Existing) -> Result<(), Cause> {
         let (file, size) = (File::open(path)?, path.metadata()?.len());
         let part_bytes = PART_BYTES.max(size.div_ceil(PARTS_MAX));
@@ -212,11 +218,11 @@ impl Objects {
         if size <= part_bytes {
             let mode =
                 if existing == Existing::Refuse { PutMode::Create } else { PutMode::Overwrite };
-            return Ok(self
-                .store
-                .put_opts(key, read_part()?.into(), mode.into())
-                .await
-                .map(drop)?);
+            let bytes = read_part()?;
+            return match self.store.put_opts(key, bytes.clone().into(), mode.into()).await {
+                Err(Error::AlreadyExists { .. }) if self.has_content(key, &bytes).await => Ok(()),
+                put => Ok(put.map(drop)?),
+            };
         }
         let mut upload = self.store.put_multipart(key).await?;
         let sent = async {

@@ -74,8 +74,8 @@ impl Transport {
         let has_failed = !status.is_success() || (request.method() != "GET" && is_error(&body));
         let is_transient = match status.as_u16() {
             200 => has_failed,
-            // Two conditional writes of one key have met.
-            409 => request.headers().contains_key("if-none-match"),
+            // Another request for the same key is in progress.
+            409 => true,
             code => is_retryable(code),
         };
         if has_failed {
