@@ -169,10 +169,7 @@ impl Storage {
         node.set_learner_timeout(self.learner_timeout);
         node.set_writes_by_reference(self.writes_by_reference);
         if let Err(error) = node.set_disk_cache(self.disk_cache_bytes).await {
-            tracing::warn!(
-                error = alluvium_server::failures::chain(&error),
-                "the disk cache is off"
-            );
+            tracing::warn!(error = failures::chain(&error), "the disk cache is off");
         }
     }
 }

@@ -132,7 +132,9 @@ impl Authenticator {
         client: Option<IpAddr>,
         token: &str,
     ) -> Result<Option<Identity>, Error> {
-        let reason = match oidc.user_of(token, self.cx.clock.wall_ms()).await {
+        let user = oidc.user_of(token, self.cx.clock.wall_ms()).await;
+        let is_unavailable = matches!(user, Err(Refusal::IssuerUnavailable));
+        let reason = match user {
             Ok(name) => {
                 if self.user(&name)?.is_none() {
                     self.refresh_users().boxed().await;
@@ -144,14 +146,17 @@ impl Authenticator {
             }
             Err(Refusal::Invalid(reason)) => reason,
             Err(Refusal::IssuerUnavailable) => {
-                let message = "cannot verify the token, because the keys of the OIDC issuer cannot be fetched; retry later";
-                let (kind, message) = (ErrorKind::Unavailable, message.to_owned());
-                return Err(alluvium_query::Error::Refused { kind, sqlstate: None, message }.into());
+                "the keys of the issuer cannot be fetched".to_owned()
             }
         };
         // Only the audit log is throttled: the client must learn that it needs a new token.
         if self.admit(client, JWT_START, Attempt::Failure(None)).is_ok() {
             audit_failure(client, "", &format!("OIDC: {reason}"));
+        }
+        if is_unavailable {
+            let message = format!("cannot verify the OIDC token: {reason}; retry later");
+            let kind = ErrorKind::Unavailable;
+            return Err(alluvium_query::Error::Refused { kind, sqlstate: None, message }.into());
         }
         Ok(None)
     }
