@@ -14,6 +14,10 @@ use crate::buckets::blobs::places;
 use crate::error::Error;
 use crate::store::bucket_registry::BucketRegistry;
 
+/// The most objects that a scrape of the metrics counts again.
+#[cfg(not(simulation))]
+const SCRAPED_OBJECTS_MAX: u64 = 10_000;
+
 /// An object that must have a copy.
 #[derive(Debug, Clone)]
 pub(super) struct RequiredCopy {
@@ -41,6 +45,12 @@ pub(crate) fn current(buckets: &BucketRegistry) -> Option<Copies> {
     };
     let behind_ms = if copies.missing == 0 { 0 } else { noted.behind_ms };
     Some(Copies { behind_ms, problem: noted.problem, ..copies })
+}
+
+/// As [`current`], but returns the mirror's last count if counting would take long.
+#[cfg(not(simulation))]
+pub(crate) fn for_metrics(buckets: &BucketRegistry) -> Option<Copies> {
+    buckets.copies().filter(|it| SCRAPED_OBJECTS_MAX < it.objects).or_else(|| current(buckets))
 }
 
 /// Counts the required copies, and returns those that are not known to exist.

@@ -105,7 +105,7 @@ impl Node {
         }
         let help = "Reads served from the rescue bucket because the primary bucket failed";
         registry.register("rescued_reads", help, family);
-        if let Some(copies) = crate::buckets::backlog::current(buckets) {
+        if let Some(copies) = crate::buckets::backlog::for_metrics(buckets) {
             let missing = i64::try_from(copies.missing).unwrap_or(i64::MAX);
             let help = "Objects that have no copy in the rescue bucket";
             registry.register("copies_missing", help, ConstGauge::new(missing));
