@@ -3,7 +3,10 @@
 //! Such a member is not ready, gets no part of others' queries, and does not stay the leader. What
 //! no member reaches isolates none, because moving the work would not help.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use alluvium_state_machine::catalog;
+use alluvium_types::bucket_of;
 
 use super::report::Report;
 use super::{Alarm, AlarmKind, HealthChecker};
@@ -32,9 +35,23 @@ impl HealthChecker {
         }
     }
 
-    /// Returns whether another member reaches a bucket.
-    pub(super) fn is_reached_elsewhere(&self, bucket: &str) -> bool {
-        !self.members_where(|report| report.buckets.reached.contains(bucket)).is_empty()
+    /// Returns how many other voters reach each bucket.
+    pub(super) fn reached_elsewhere(&self) -> BTreeMap<String, usize> {
+        let (voters, mut counts) = (self.cx.raft.status().voters, BTreeMap::new());
+        for (_, report) in self.peer_status.reports().iter().filter(|it| voters.contains(it.0)) {
+            for bucket in Report::of(report).buckets.reached {
+                *counts.entry(bucket).or_default() += 1;
+            }
+        }
+        counts
+    }
+
+    /// Returns whether clients should avoid this node for lack of a bucket that `reached_by` other
+    /// voters reach. A majority must remain for them, and the bucket must have a table.
+    pub(super) fn blocks_readiness(&self, bucket: &str, reached_by: usize) -> bool {
+        let tables = catalog::stored(self.cx.view()).unwrap_or_default();
+        self.cx.raft.status().voters.len() < 2 * reached_by
+            && tables.iter().any(|it| !it.dropped && bucket_of(&it.bucket) == bucket)
     }
 
     /// Transfers leadership to a voter that reaches more buckets than these. Leadership cannot

@@ -96,7 +96,9 @@ impl HealthChecker {
     pub(crate) async fn poll_members(&self) {
         let Some(peers) = &self.cx.peers else { return };
         loop {
-            self.proposer.backpressure().note_refuses_writes(self.write_alarm().is_some());
+            // Other members transfer leadership only to one that does not report this.
+            let is_unfit = self.write_alarm().is_some() || self.probes.is_isolated();
+            self.proposer.backpressure().note_refuses_writes(is_unfit);
             self.publish_report();
             let others = self.cx.other_members();
             let leader = others.iter().find(|member| member.leads).map(Member::peer);

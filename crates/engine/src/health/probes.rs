@@ -47,9 +47,9 @@ struct Found {
     /// Each unreachable bucket, with the error.
     buckets: BTreeMap<String, String>,
     reached: BTreeSet<String>,
-    /// The buckets that failed in two rounds, although another member reaches them. After one
-    /// round, the others may not have noticed an outage yet.
-    isolated_from: BTreeSet<String>,
+    /// The buckets that failed in two rounds, although another voter reaches them, each with whether
+    /// that blocks readiness. After one round, the others may not have noticed an outage yet.
+    isolated_from: BTreeMap<String, bool>,
     /// The time without a backup, if that is too long.
     overdue: Option<Duration>,
 }
@@ -57,6 +57,10 @@ struct Found {
 impl Probes {
     pub(super) fn is_unreachable(&self, bucket: &str) -> bool {
         self.found.borrow().buckets.contains_key(bucket)
+    }
+
+    pub(super) fn is_isolated(&self) -> bool {
+        !self.found.borrow().isolated_from.is_empty()
     }
 
     pub(super) fn reachability(&self) -> Reachability {
@@ -88,18 +92,24 @@ impl HealthChecker {
     }
 
     async fn probe_buckets(&self) {
+        // Also read before, because a shared outage may end while the probes hang.
+        let before = self.reached_elsewhere();
         let mut reached = self.inventory.buckets.names().unwrap_or_default();
         let failed = join_all(reached.iter().map(|it| self.probe_bucket(it.clone()))).await;
         let buckets = BTreeMap::from_iter(failed.into_iter().flatten());
         reached.retain(|name| !buckets.contains_key(name));
-        let is_isolated =
-            |name: &&String| self.probes.is_unreachable(name) && self.is_reached_elsewhere(name);
-        let isolated_from = BTreeSet::from_iter(buckets.keys().filter(is_isolated).cloned());
-        let is_isolated = !isolated_from.is_empty();
+        let mut isolated_from = BTreeMap::new();
+        for (name, after) in self.reached_elsewhere() {
+            let has_failed_twice = buckets.contains_key(&name) && self.probes.is_unreachable(&name);
+            if let Some(before) = before.get(&name).filter(|_| has_failed_twice) {
+                let blocks_readiness = self.blocks_readiness(&name, after.min(*before));
+                isolated_from.insert(name, blocks_readiness);
+            }
+        }
         self.probes.found.send_modify(|found| {
             *found = Found { buckets, reached: reached.clone(), isolated_from, ..*found };
         });
-        if is_isolated {
+        if self.probes.is_isolated() {
             self.step_down_for_buckets(&reached).await;
         }
     }
@@ -186,7 +196,8 @@ impl HealthChecker {
             };
             let message = self.detailed("it cannot be reached", error);
             let alarm = Alarm::new(AlarmKind::BucketUnreachable, object, message, LIST_BUCKETS);
-            alarms.push(Alarm { blocks_readiness: found.isolated_from.contains(name), ..alarm });
+            let blocks_readiness = found.isolated_from.get(name) == Some(&true);
+            alarms.push(Alarm { blocks_readiness, ..alarm });
         }
         if let Some(age) = found.overdue {
             let message = format!("no backup has been made for {}", roughly(age.as_secs()));
