@@ -91,9 +91,9 @@ impl FileInventory {
         read.ok()
     }
 
-    /// Restores a missing or corrupt file from the table's previous bucket, the rescue bucket or the
-    /// disk cache, and returns whether it did. A corrupt one in a shared bucket is replaced only if
-    /// there is a rescue bucket, which serves the reads meanwhile.
+    /// Restores a missing or corrupt file from the table's previous bucket, the rescue bucket or
+    /// the disk cache, and returns whether it did. A corrupt one in a shared bucket is replaced
+    /// only if there is a rescue bucket, which serves the reads meanwhile.
     pub(crate) async fn restore_from_copy(
         &self,
         dataset: DatasetKey,

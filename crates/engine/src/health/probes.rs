@@ -47,8 +47,8 @@ struct Found {
     /// Each unreachable bucket, with the error.
     buckets: BTreeMap<String, String>,
     reached: BTreeSet<String>,
-    /// The buckets that failed in two rounds, although another voter reaches them, each with whether
-    /// that blocks readiness. After one round, the others may not have noticed an outage yet.
+    /// The buckets that failed in two rounds, although another voter reaches them, each with
+    /// whether that blocks readiness. After one round, others may not have noticed an outage yet.
     isolated_from: BTreeMap<String, bool>,
     /// The time without a backup, if that is too long.
     overdue: Option<Duration>,

@@ -256,7 +256,6 @@ impl Parts {
             inventory: Arc::clone(inventory),
             cx: Arc::clone(cx),
         });
-        let authenticator = Arc::new(Authenticator::new(proposer.clone()));
         let tasks = Tasks::new(&cx.clock, &cx.lifecycle);
         let query = Arc::new(open_query(&replica, &tasks, directory)?);
         let indexer = Arc::new(Indexer::new(Arc::clone(&integrity.lance), Arc::clone(&query)));
@@ -268,7 +267,7 @@ impl Parts {
             metrics,
             request_log,
             peer_status,
-            authenticator,
+            authenticator: Arc::new(Authenticator::new(proposer.clone())),
             combiner: Arc::default(),
             probes: Arc::default(),
             key_locks: Arc::default(),

@@ -49,6 +49,7 @@ pub(crate) struct BucketRegistry {
     outages: Outages,
     // How far the copies are; written by the task that makes them, held for a copy only.
     copies: Arc<Mutex<Option<Copies>>>,
+    // Written by the same task, and read to count the backlog; never held across a request.
     listing: Arc<Mutex<Option<Listing>>>,
 }
 

@@ -1,7 +1,7 @@
 //! Reads that outlast a slow or unreliable link.
 //!
 //! A read starts as one request. If that times out within its body or is cut off, the rest is read
-//! in ranges, which grow while they are fast. Invariant: all bytes are of one version of the object.
+//! in ranges, which grow while they are fast. Invariant: all bytes are of one object version.
 
 use std::ops::Range;
 use std::sync::Arc;
