@@ -88,9 +88,6 @@ impl RaftConfig {
             election_timeout_min: self.timings.election_min_ms,
             election_timeout_max: self.timings.election_max_ms,
             enable_pre_vote: Some(true),
-            // A leader without a quorum falls silent for a lease and two elections. Otherwise its
-            // heartbeats keep a voter from joining a majority that can elect another.
-            quorum_loss_probe_interval: Some(self.timings.election_max_ms.saturating_mul(3)),
             // Until `RaftNode::settle`: a single voter would campaign at once, even in quarantine.
             enable_elect: false,
             // We trigger snapshots and purges: openraft would purge entries that an apply has yet
