@@ -149,16 +149,16 @@ def signers():
         pss = padding.PSS(padding.MGF1(sha), bits // 8)
         for name, pad in ("RS", padding.PKCS1v15()), ("PS", pss):
             yield f"{name}{bits}", public, lambda text, pad=pad, sha=sha: key.sign(text, pad, sha)
-    for bits in (256, 384):
-        secret, size = ec.generate_private_key(getattr(ec, f"SECP{bits}R1")()), bits // 8
+    for bits, curve in (256, 256), (384, 384), (512, 521):
+        secret, size = ec.generate_private_key(getattr(ec, f"SECP{curve}R1")()), (curve + 7) // 8
         point = secret.public_key().public_numbers()
         x, y = (encoded(it.to_bytes(size)) for it in (point.x, point.y))
 
-        def sign(text, secret=secret, size=size):
-            der = secret.sign(text, ec.ECDSA(getattr(hashes, f"SHA{size * 8}")()))
+        def sign(text, secret=secret, size=size, bits=bits):
+            der = secret.sign(text, ec.ECDSA(getattr(hashes, f"SHA{bits}")()))
             return b"".join(it.to_bytes(size) for it in decode_dss_signature(der))
 
-        yield f"ES{bits}", {"kty": "EC", "crv": f"P-{bits}", "x": x, "y": y}, sign
+        yield f"ES{bits}", {"kty": "EC", "crv": f"P-{curve}", "x": x, "y": y}, sign
     edwards = ed25519.Ed25519PrivateKey.generate()
     x = encoded(edwards.public_key().public_bytes_raw())
     yield "EdDSA", {"kty": "OKP", "crv": "Ed25519", "x": x}, edwards.sign

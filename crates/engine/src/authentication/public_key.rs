@@ -5,6 +5,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use p521::ecdsa::signature::Verifier as _;
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use serde_json::Value;
 
@@ -58,6 +59,11 @@ impl PublicKey {
                     _ => return false,
                 };
                 RsaPublicKeyComponents { n, e }.verify(parameters, message, signed).is_ok()
+            }
+            Material::Curve { name, point } if algorithm == "ES512" && name == "P-521" => {
+                let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(point);
+                let signed = p521::ecdsa::Signature::from_slice(signed);
+                key.and_then(|key| key.verify(message, &signed?)).is_ok()
             }
             Material::Curve { name, point } => {
                 let algorithm: &dyn VerificationAlgorithm = match (algorithm, name.as_str()) {
