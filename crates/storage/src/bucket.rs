@@ -2,7 +2,7 @@
 //!
 //! Must not: retry or fall back to another bucket; its callers decide that. Invariant INV-S4: once a
 //! key holds bytes, no call of this file makes it hold other bytes. One whose bytes are damaged loses them first. What other
-//! programs read is apart, in `outside`.
+//! programs read is apart, in `outside`, and so is the `epoch` of a node.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -23,8 +23,11 @@ use crate::layout::{check_key, damaged_key, location_dir, marker_key, trial_key}
 use crate::limits::OBJECT_BYTES_MAX;
 use crate::watched::WatchedStore;
 
+mod epoch;
 mod outside;
 mod upload;
+
+pub use epoch::Epoch;
 
 /// The header that has the token of a session of S3.
 pub(crate) const TOKEN_HEADER: &str = "x-amz-security-token";

@@ -54,6 +54,12 @@ pub enum Error {
     /// The bucket belongs to another cluster, or is another bucket of this one.
     #[error("bucket {bucket}: identity marker belongs to another bucket or cluster")]
     WrongBucket { bucket: String },
+    /// Another copy of this node's data directory has used the bucket since.
+    #[error(
+        "bucket {bucket} is read-only here, because another copy of this data directory uses it; \
+         if that copy is gone for good, delete the object {key}"
+    )]
+    Superseded { bucket: String, key: String },
     /// The store puts an object over another one although it was told not to.
     #[error(
         "bucket {bucket}: the store does not support conditional writes (`If-None-Match: *`), \
@@ -211,6 +217,7 @@ impl Error {
             | Self::SymbolicLink { .. }
             | Self::Conflict { .. }
             | Self::WrongBucket { .. }
+            | Self::Superseded { .. }
             | Self::NoConditionalPut { .. }
             | Self::MarkerMissing { .. }
             | Self::MarkerDamaged { .. }

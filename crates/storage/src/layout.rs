@@ -164,6 +164,16 @@ pub fn marker_key() -> Path {
     Path::from("_alluvium/bucket")
 }
 
+/// Returns whether a key is that of the marker, an epoch or a trial.
+pub(crate) fn is_bookkeeping(key: &Path) -> bool {
+    key.as_ref().starts_with("_alluvium/")
+}
+
+/// Returns the key of the epoch of a node.
+pub(crate) fn epoch_key(node: u64) -> Path {
+    Path::from(format!("_alluvium/epoch-{node}"))
+}
+
 /// Returns the key of an object that is put to see what a store does, and deleted.
 #[must_use]
 pub(crate) fn trial_key(number: u64) -> Path {

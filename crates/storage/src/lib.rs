@@ -44,6 +44,7 @@ pub mod s3;
 pub mod suite;
 pub mod verified;
 
+mod guarded;
 #[cfg(not(simulation))]
 mod key_file;
 mod local_read;
@@ -54,11 +55,12 @@ mod time;
 mod watched;
 
 pub use blocks::{BlockHasher, FileDigest};
-pub use bucket::{Bucket, BucketConfig, BucketKind, Opening, Put};
+pub use bucket::{Bucket, BucketConfig, BucketKind, Epoch, Opening, Put};
 pub use disk_cache::{CacheUsage, DiskCache};
 pub use durable_local::DurableLocal;
 pub use error::{Error, KeyFault, Operation, Result};
 pub use fault_store::{FaultCounts, FaultRates, FaultStore};
+pub use guarded::Guard;
 pub use identity::BucketIdentity;
 pub use journal::{Failure, Health, Journal};
 pub use layout::DataFileName;

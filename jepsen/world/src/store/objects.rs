@@ -86,6 +86,11 @@ fn is_outside(key: &str) -> bool {
     key.contains("/_delta_log/") || key.contains("/_catalog/")
 }
 
+/// Whether an object is the epoch of a node, which that node replaces.
+fn is_epoch(key: &str) -> bool {
+    key.contains("/_alluvium/epoch-")
+}
+
 /// Whether a node puts this object twice with different bytes, to test the store's conditional put.
 fn is_probe(key: &str) -> bool {
     key.contains("/_alluvium/trial-")
@@ -95,7 +100,7 @@ impl Objects {
     /// Puts an object. Returns its version, or nothing when it had to be new and is not.
     pub(super) fn put(&mut self, key: &str, bytes: Bytes, condition: Condition) -> Option<u64> {
         let length = bytes.len();
-        if is_outside(key) {
+        if is_outside(key) || is_epoch(key) {
             return Some(self.store(key, bytes));
         }
         match self.first.get(key).filter(|_| !is_probe(key)) {
