@@ -10,11 +10,13 @@ use alluvium_metastore::RocksStore;
 use alluvium_peer::PeerCalls;
 use alluvium_raft::{LeaderHint, Progress, RaftNode, Role as RaftRole};
 use alluvium_state_machine::{View, catalog};
-use alluvium_stdx::{Clock, Prng};
+use alluvium_stdx::Prng;
+use alluvium_types::limits::LOG_TIME_AHEAD_MS_MAX;
 use alluvium_types::{DatasetKey, LogIndex};
 use alluvium_wal::WalService;
 
 use crate::api::Member;
+use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::error::Error;
 use crate::runtime::lifecycle::Lifecycle;
@@ -32,7 +34,7 @@ pub(crate) struct Context {
     /// `None` on a single node.
     pub(crate) peers: Option<PeerCalls>,
     pub(crate) store: Arc<RocksStore>,
-    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<NodeClock>,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) ids: Mutex<Prng>,
     /// Taken by shutdown, which reports how the last write went.
@@ -131,6 +133,18 @@ impl Context {
     /// Returns the duration of `count` heartbeats.
     pub(crate) fn heartbeats(&self, count: u32) -> Duration {
         self.config.heartbeat.saturating_mul(count)
+    }
+
+    /// Returns by how much log time is ahead of this node's clock, if clocks that agree cannot
+    /// explain it.
+    pub(crate) fn log_time_ahead_ms(&self) -> Result<Option<u64>, Error> {
+        let ahead_ms = catalog::clock(self.view())?.saturating_sub(self.clock.wall_ms());
+        Ok(Some(ahead_ms).filter(|it| LOG_TIME_AHEAD_MS_MAX < *it))
+    }
+
+    /// Returns whether both this node's clock and log time can be used to delete by age.
+    pub(crate) fn is_time_trusted(&self) -> Result<bool, Error> {
+        Ok(self.clock.doubt().is_none() && self.log_time_ahead_ms()?.is_none())
     }
 
     /// Returns a random id that no other node generates.

@@ -117,6 +117,8 @@ mod privileges;
 
 mod context;
 
+mod clock;
+
 mod store;
 
 mod config;

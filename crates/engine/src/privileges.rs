@@ -65,7 +65,9 @@ impl Identity {
             Maintenance::PlanFile(plan) => self.check_writer(plan.dataset),
             Maintenance::StageFile { written, .. } => self.check_writer(written.attest.dataset),
             // The query has checked the role on the sequence.
-            Maintenance::Allocate(_) | Maintenance::Lock(_) => self.check_any_writer(),
+            Maintenance::Allocate(_) | Maintenance::Lock(_) | Maintenance::ExpireLeases(_) => {
+                self.check_any_writer()
+            }
             // A retention gives up history, as an expire does.
             Maintenance::SetPolicy { .. } => self.check_role(Role::Writer),
             Maintenance::AlterIndex {
@@ -80,6 +82,8 @@ impl Identity {
             | Maintenance::CreateTag { .. }
             | Maintenance::DropTag { .. }
             | Maintenance::EnforceRetention { .. }
+            | Maintenance::EnforceRetentionAt { .. }
+            | Maintenance::RewindClock(_)
             | Maintenance::SweepHeads
             | Maintenance::PauseJob { .. } => self.check_role(Role::Admin),
         }
@@ -118,6 +122,7 @@ impl Identity {
             | Command::Erasure(_)
             | Command::Bucket(_) => self.check_role(Role::Admin),
             Command::Keyed(keyed) => self.check_permitted(&keyed.write.command()),
+            Command::Fenced(fenced) => self.check_permitted(&fenced.command),
             Command::Blob(_) => self.check_role(Role::Writer),
             Command::Maintenance(command) => self.check_maintenance(command),
             Command::Keep(keep) => match keep.change {
@@ -172,7 +177,7 @@ impl Identity {
         }
     }
 
-    fn check_any_writer(&self) -> Result<(), Error> {
+    pub(crate) fn check_any_writer(&self) -> Result<(), Error> {
         needs(self.rights.somewhere(Role::Writer), Role::Writer, "something")
     }
 

@@ -51,6 +51,11 @@ pub trait Host: Send + Sync + 'static {
         Bytes::new()
     }
 
+    /// Returns what the clock of this node's machine shows, for other members to compare.
+    fn wall_ms(&self) -> Option<u64> {
+        None
+    }
+
     /// Records that a node has deleted the objects that the state released at or below an index.
     fn reported(&self, node: u64, swept: LogIndex);
 

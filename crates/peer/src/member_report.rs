@@ -22,6 +22,8 @@ pub struct MemberReport {
     pub refuses_writes: bool,
     /// Its [`Host::health`](crate::Host::health). An older binary reports none.
     pub health: Bytes,
+    /// Its [`Host::wall_ms`](crate::Host::wall_ms) when it responded.
+    pub wall_ms: Option<u64>,
 }
 
 impl MemberReport {
@@ -37,6 +39,7 @@ impl MemberReport {
             checkpoint,
             refuses_writes: reply.refuses_writes,
             health: reply.health.clone(),
+            wall_ms: reply.wall_ms,
         }
     }
 }

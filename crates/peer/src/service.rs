@@ -397,18 +397,18 @@ impl Peer for Service {
         };
         let members = self.node.progress().unwrap_or_default();
         let members = members.into_iter().map(member).collect();
-        let is_quarantined = self.node.is_quarantined();
         let format = alluvium_types::codec::FORMAT_VERSION.into();
         let refuses_writes = self.host.refuses_writes();
         let checkpoint = self.node.checkpoint().borrow().map(checkpoint_to_wire);
         let reply = wire::ProgressReply {
             members,
-            is_quarantined,
+            is_quarantined: self.node.is_quarantined(),
             format,
             refuses_writes,
             checkpoint,
             addresses,
             health: self.host.health(),
+            wall_ms: self.host.wall_ms(),
         };
         Ok(Response::new(reply))
     }

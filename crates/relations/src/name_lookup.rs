@@ -17,6 +17,7 @@ use alluvium_semantics::error::{Error, nearest, unsupported};
 use alluvium_sql::syntax::{MAIN, Names, Relation, Version, VersionedName};
 use alluvium_state_machine::record::QueryViewRecord;
 use alluvium_state_machine::{View, catalog as metadata_catalog};
+use alluvium_types::limits::LOG_TIME_AHEAD_MS_MAX;
 use alluvium_types::{DatasetKey, DatasetName, Field, Footing, LogIndex, Object, TEMPORARY_SCHEMA};
 
 use crate::identity::{key_named, referenced, table_at};
@@ -239,6 +240,7 @@ pub fn read_index(
 fn index_at_time(table: &TableOrView, time_ms: i64, scope: &QueryScope) -> Result<LogIndex, Error> {
     let (view, dataset) = (scope.sources.view.as_ref(), table.dataset());
     let time_ms = u64::try_from(time_ms).unwrap_or(0);
+    check_time_is_known(table.name(), dataset, time_ms, scope)?;
     if let Some(index) = metadata_catalog::index_at_time(view, dataset, time_ms)? {
         return Ok(index.min(scope.at));
     }
@@ -252,6 +254,24 @@ fn index_at_time(table: &TableOrView, time_ms: i64, scope: &QueryScope) -> Resul
     Err(Error::BeforeHistory { table: table.name().to_owned(), reason })
 }
 
+/// Fails if the table's next change may have been made before a time, because a clock was ahead.
+fn check_time_is_known(
+    name: &str,
+    table: DatasetKey,
+    time_ms: u64,
+    scope: &QueryScope,
+) -> Result<(), Error> {
+    let view = scope.sources.view.as_ref();
+    let next = metadata_catalog::change_times(view, table, time_ms.saturating_add(1), 1)?.pop();
+    let Some((next_ms, _)) = next else { return Ok(()) };
+    let is_ahead = LOG_TIME_AHEAD_MS_MAX < next_ms.saturating_sub(scope.sources.clock.wall_ms());
+    if !is_ahead && metadata_catalog::rewound_from(view, next_ms)?.is_none_or(|it| time_ms < it) {
+        return Ok(());
+    }
+    let reason = "a clock was wrong, so the times of its changes are unknown; use a log index";
+    Err(Error::BeforeHistory { table: name.to_owned(), reason: reason.to_owned() })
+}
+
 /// Returns an index at which every table was as at a time, for a view that may read any of them.
 fn index_of_all_at_time(
     view: &DatasetName,
@@ -261,6 +281,7 @@ fn index_of_all_at_time(
     let (metadata, time_ms) = (scope.sources.view.as_ref(), u64::try_from(time_ms).unwrap_or(0));
     let (mut at, mut is_recorded) = (scope.at, false);
     for (_, table) in metadata_catalog::names(metadata, scope.names_at)? {
+        check_time_is_known(view.as_str(), table, time_ms, scope)?;
         let next = metadata_catalog::change_times(metadata, table, time_ms.saturating_add(1), 1)?;
         at = next.first().map_or(at, |(_, index)| at.min(LogIndex(index.0 - 1)));
         is_recorded =

@@ -43,6 +43,7 @@ mod register;
 mod rename;
 mod reservation;
 mod reshape;
+mod rewind;
 mod seal;
 mod sequences;
 mod session;
@@ -60,8 +61,9 @@ mod views;
 use alluvium_stdx::plant;
 use alluvium_types::{
     AttestIn, CatalogChange, Command, CommandKind, DatasetKey, DefinitionFault, DropView, Envelope,
-    ErasureChange, Error, KeyedWrite, LogIndex, OpenSessionOf, Outcome, PutView, PutViewOver,
-    RegisterWith, Rejection, Response, RowWrite, Tombstone, TombstoneSource, codec, limits,
+    ErasureChange, Error, Fenced, KeyedWrite, LogIndex, OpenSessionOf, Outcome, PutView,
+    PutViewOver, RegisterWith, Rejection, Response, RowWrite, Tombstone, TombstoneSource, codec,
+    limits,
 };
 use bytes::Bytes;
 
@@ -92,6 +94,7 @@ pub struct EntryRef<'a> {
 /// Returns the hash that tells a retry from the reuse of a sequence number.
 #[must_use]
 pub fn payload_hash(command: &Command, body: &[u8]) -> u128 {
+    let command = command.unfenced();
     if let Command::Keyed(KeyedWrite { write: RowWrite::Requested { hash, .. }, .. }) = command {
         return *hash;
     }
@@ -195,12 +198,29 @@ pub fn apply(view: &dyn View, entry: &EntryRef<'_>) -> Result<Applied, ViewError
             draft.put_small(Table::RecordedSince, Key::requests_since(), &index);
         }
     }
+    let Command::Fenced(Fenced { holder, command }) = &entry.envelope.command else {
+        return admit(draft, entry, None);
+    };
+    let (actor, command) = (entry.envelope.actor.clone(), Command::clone(command));
+    let envelope = Envelope { actor, command, ..*entry.envelope };
+    admit(draft, &EntryRef { envelope: &envelope, ..*entry }, Some(*holder))
+}
+
+/// Runs a command unless its session has a response to it, or `holder` has lost its locks.
+fn admit(
+    mut draft: Draft<'_>,
+    entry: &EntryRef<'_>,
+    holder: Option<u128>,
+) -> Result<Applied, ViewError> {
     if let Err(rejection) = check_actor(entry.envelope) {
         return Ok(draft.finish(respond(entry, Outcome::Rejected(rejection))));
     }
     match session::admit(&draft, entry)? {
         Admission::Execute(record) => {
-            let outcome = execute(&mut draft, entry)?;
+            let outcome = match locks::has_lost(&draft, holder)? {
+                true => Outcome::Rejected(Rejection::Definition(DefinitionFault::LocksExpired)),
+                false => execute(&mut draft, entry)?,
+            };
             let response = respond(entry, outcome);
             if let Some(record) = record
                 && !is_stale(entry, &response)
@@ -310,6 +330,7 @@ fn dispatch(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, Stop
         Command::Keyed(command) => keyed::apply(draft, command, entry),
         Command::Catalog(change) => catalog_change::apply(draft, change),
         Command::Erasure(change) => erasure::apply(draft, change, entry.body),
+        Command::Fenced(_) => Err(draft.illegal("a fenced command is fenced again")),
     }
 }
 
@@ -322,6 +343,7 @@ fn check_expected(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<(), Stop> {
         Command::OpenSession(_)
         | Command::OpenSessionOf(_)
         | Command::Checkpoint(_)
+        | Command::Fenced(_)
         | Command::Transaction(_)
         | Command::Keyed(KeyedWrite { write: RowWrite::Transaction(_), .. }) => return Ok(()),
         Command::Register(command)

@@ -43,6 +43,7 @@ mod names;
 mod namespace_identity;
 mod privileges;
 mod results;
+mod rewinds;
 mod schema_history;
 mod search;
 mod storage;
@@ -89,7 +90,7 @@ pub use lineage::{
     connector, connectors, followed, lineage, personal_columns, redacting_view, schema_connector,
     schema_connectors,
 };
-pub use locks::locked_until;
+pub use locks::{leases, locked_until};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
 pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
 pub use names::{all_names, find, key_of, list, live, names, stored};
@@ -98,6 +99,7 @@ pub use namespace_identity::{NamespaceId, is_granted, undrop_fault};
 pub(crate) use namespace_identity::{namespace_id, namespace_id_key};
 pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use results::session_result;
+pub use rewinds::{last_right_time, rewound_from};
 pub use schema_history::{
     ComputedColumn, SchemaEntry, SchemaHistory, computed_columns, encode_alike, recorded_since,
     requests_since,

@@ -184,11 +184,14 @@ pub enum Table {
     RetiredHeads = 83,
     /// [`crate::record::ConsumerRecord`] by name. Latest only.
     Consumer = 84,
+    /// The earliest time of the changes that a rewind has moved to a time, by that time. Latest
+    /// only.
+    Rewind = 85,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 84] = [
+    pub const ALL: [Self; 85] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -273,6 +276,7 @@ impl Table {
         Self::FirstPosition,
         Self::RetiredHeads,
         Self::Consumer,
+        Self::Rewind,
     ];
 
     /// Returns the byte that stands for the table in stored keys.

@@ -30,6 +30,7 @@ mod lineage;
 mod maintenance;
 mod search;
 mod streams;
+mod time;
 
 pub use attested::written;
 
@@ -94,8 +95,12 @@ impl Workload {
         {
             return Ok(again.clone());
         }
-        let (command, body) = self.command(view, index)?;
+        let (command, body) = match self.of_time(view)? {
+            Some(command) => (command, Bytes::new()),
+            None => self.command(view, index)?,
+        };
         let command = self.keyed(command, index);
+        let command = self.fenced(command);
         let sent = (self.envelope(command), body);
         if sent.0.session.is_some() {
             if self.sent.len() == SENT_MAX {

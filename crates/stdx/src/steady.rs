@@ -12,8 +12,7 @@ const BELIEVED_AFTER: Duration = Duration::from_secs(60);
 
 /// A clock whose wall time follows a jump ahead only when that has lasted for a minute.
 ///
-/// Time that is stamped into the log cannot be taken back: a clock that was wrong for a moment would end sessions early, and
-/// hold open until then what ends by time.
+/// A clock that was wrong for a moment would otherwise end sessions and uploads early.
 #[derive(Debug)]
 pub struct SteadyClock {
     inner: Arc<dyn Clock>,
@@ -36,6 +35,13 @@ impl SteadyClock {
         let (wall_ms, at_ns) = (inner.wall_ms(), inner.monotonic_ns());
         let believed = Mutex::new(Believed { wall_ms, at_ns, doubted_since_ns: None });
         Self { inner, believed }
+    }
+
+    /// Follows the wall clock at once, whatever it shows.
+    pub fn follow(&self) {
+        let (wall_ms, at_ns) = (self.inner.wall_ms(), self.inner.monotonic_ns());
+        *self.believed.lock().unwrap_or_else(PoisonError::into_inner) =
+            Believed { wall_ms, at_ns, doubted_since_ns: None };
     }
 }
 

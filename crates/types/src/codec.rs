@@ -323,6 +323,7 @@ fn version_of_parts(command: &Command) -> u16 {
         | Command::Bucket(BucketChange::Rescue { .. }) => 7,
         Command::Bucket(BucketChange::Put { .. } | BucketChange::Drop { .. }) => 6,
         Command::Checkpoint(_) => 2,
+        Command::Fenced(_) => DEPENDENCY_FORMAT,
         Command::Catalog(change) => version_of_catalog(change),
         Command::Erasure(change) => change.format(),
         Command::Keep(Keep { change: KeepChange::Detach, .. }) => CLONE_FORMAT,
@@ -355,7 +356,10 @@ fn version_of_maintenance(change: &Maintenance) -> u16 {
         | Maintenance::Allocate(_)
         | Maintenance::Lock(_)
         | Maintenance::StageFile { .. } => IDENTITY_FORMAT,
-        Maintenance::SweepHeads => DEPENDENCY_FORMAT,
+        Maintenance::SweepHeads
+        | Maintenance::ExpireLeases(_)
+        | Maintenance::RewindClock(_)
+        | Maintenance::EnforceRetentionAt { .. } => DEPENDENCY_FORMAT,
     }
 }
 

@@ -12,12 +12,14 @@ use crate::{
 };
 
 mod attested;
+mod fenced;
 mod keyed;
 mod kind;
 mod rows;
 mod transaction;
 
 pub use attested::{Attested, ColumnStats, FileDigest, StatValue};
+pub use fenced::Fenced;
 pub use keyed::{KeySet, KeyedWrite, RowWrite, Share};
 pub use kind::CommandKind;
 pub use transaction::{Step, Transaction};
@@ -29,7 +31,7 @@ pub struct Envelope {
     pub session: Option<SessionRef>,
     /// Who asked; at most 256 bytes.
     pub actor: String,
-    /// The leader's wall clock when it proposed. The state machine's time is the maximum seen.
+    /// The leader's wall clock when it proposed. Log time is the maximum since the last rewind.
     pub proposed_at_ms: u64,
     /// If given, the dataset must last have changed at this index (zero: it must not exist).
     pub expected_index: Option<LogIndex>,
@@ -107,6 +109,8 @@ pub enum Command {
     Catalog(crate::CatalogChange),
     /// Erases rows from all history.
     Erasure(crate::ErasureChange),
+    /// Runs a command if its connection still has its advisory locks.
+    Fenced(Fenced),
 }
 
 impl Command {
@@ -139,6 +143,7 @@ impl Command {
             Self::Maintenance(_) | Self::Erasure(_) => CommandKind::Maintenance,
             Self::Keyed(keyed) => keyed.write.command().kind(),
             Self::Catalog(change) => change.kind(),
+            Self::Fenced(fenced) => fenced.command.kind(),
         }
     }
 
@@ -176,6 +181,7 @@ impl Command {
             Self::Keyed(keyed) => keyed.write.command().dataset(),
             Self::Catalog(change) => change.dataset(),
             Self::Erasure(change) => change.dataset(),
+            Self::Fenced(fenced) => fenced.command.dataset(),
         }
     }
 

@@ -55,7 +55,7 @@ pub use catalog::{CatalogChange, CatalogFault, MAIN_BRANCH};
 pub use codec::{Entry, EntryKind};
 pub use command::{
     Append, Attest, AttestIn, AttestOutcome, Attested, Checkpoint, ColumnStats, Command,
-    CommandKind, Compact, Drop, Envelope, Evolve, Expire, FileDigest, KeySet, KeyedWrite,
+    CommandKind, Compact, Drop, Envelope, Evolve, Expire, Fenced, FileDigest, KeySet, KeyedWrite,
     OpenSession, OpenSessionOf, Register, RegisterWith, RowSource, RowWrite, Seal, SessionRef,
     Share, Stage, StageContent, StatValue, Step, Swept, Tombstone, TombstoneSource, Transaction,
     Upsert,
@@ -93,7 +93,8 @@ pub use kind::ErrorKind;
 pub use lineage::{Origin, OriginKind, PersonalKind};
 pub use lock::{AdvisoryKey, AdvisoryLocks, LockMode, RowLocks};
 pub use maintenance::{
-    FilePart, HoldKind, Maintenance, PlanFile, PolicySetting, Reservation, TablePolicy, is_tag_name,
+    FilePart, HoldKind, Maintenance, PlanFile, PolicySetting, Reservation, RewindClock,
+    TablePolicy, is_tag_name,
 };
 pub use name::{BucketName, DatasetName, SecretName, UserName};
 pub use profile::{Profile, ProfileChange, ProfileFault, ProfileOptions};

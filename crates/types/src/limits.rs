@@ -19,6 +19,8 @@ pub const UPLOAD_PARTS_MAX: u32 = 256;
 pub const LOAD_PARTS_MAX: u32 = 1024 * 1024;
 /// Milliseconds of log time after which an upload that was never committed is forgotten.
 pub const UPLOAD_TTL_MS: u64 = 10 * 60 * 1_000;
+/// Milliseconds by which log time may be ahead of a node's clock before one of them counts as wrong.
+pub const LOG_TIME_AHEAD_MS_MAX: u64 = 15_000;
 /// Uploads open at once.
 pub const UPLOADS_MAX: u32 = 256;
 /// Steps of one transaction.

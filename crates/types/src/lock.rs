@@ -43,7 +43,8 @@ pub struct AdvisoryLocks {
     pub is_holding: bool,
     /// All locks that it has afterwards.
     pub locks: BTreeMap<AdvisoryKey, LockMode>,
-    /// The milliseconds of log time after which another connection can take them.
+    /// The milliseconds of log time after which another connection can take them, below cluster
+    /// format 15. From then on only [`crate::Maintenance::ExpireLeases`] ends a lease.
     pub lease_ms: u64,
 }
 

@@ -121,6 +121,32 @@ pub enum Maintenance {
     Lock(crate::AdvisoryLocks),
     /// Deletes some heads of tables that are no stream tables any more. It needs entry format 15.
     SweepHeads,
+    /// Removes leases of advisory locks, each named by its holder and serial number. One that was
+    /// renewed since stays. It needs entry format 15.
+    ExpireLeases(Vec<(u128, u64)>),
+    /// Moves log time back, after a clock was ahead. It needs entry format 15.
+    RewindClock(RewindClock),
+    /// As [`Self::EnforceRetention`], but measures age from an earlier time than the log's. It
+    /// needs entry format 15.
+    EnforceRetentionAt {
+        /// The dataset.
+        dataset: DatasetKey,
+        /// The latest time that the leader trusts.
+        trusted_ms: u64,
+    },
+}
+
+/// The arguments of [`Maintenance::RewindClock`]. One entry corrects a bounded number of recorded
+/// times, and log time moves with the entry that corrects the last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct RewindClock {
+    /// The log time that the leader saw. With any other, the command does nothing.
+    pub from_ms: u64,
+    /// The new log time.
+    pub to_ms: u64,
+    /// The last recorded time that is not ahead. The changes with a later one were made between
+    /// it and `to_ms`.
+    pub right_until_ms: u64,
 }
 
 /// The arguments of [`Maintenance::PlanFile`].
@@ -187,6 +213,8 @@ impl Maintenance {
             | Self::Allocate(_)
             | Self::Lock(_)
             | Self::SweepHeads
+            | Self::ExpireLeases(_)
+            | Self::RewindClock(_)
             | Self::CreateTag { .. }
             | Self::Reserve { table: Reservation::New { .. }, .. }
             | Self::DropTag { .. } => None,
@@ -199,6 +227,7 @@ impl Maintenance {
             | Self::SetPolicy { dataset, .. }
             | Self::CreateIndex { dataset, .. }
             | Self::AlterIndex { dataset, .. }
+            | Self::EnforceRetentionAt { dataset, .. }
             | Self::EnforceRetention { dataset } => Some(*dataset),
         }
     }

@@ -50,6 +50,16 @@ mod slow {
     }
 
     #[test]
+    fn clocks() {
+        pytest(&["test_clocks.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn fencing() {
+        pytest(&["test_fencing.py", "-k", "not quick"]);
+    }
+
+    #[test]
     fn distributed_queries() {
         pytest(&["test_distributed.py", "-k", "not quick"]);
     }

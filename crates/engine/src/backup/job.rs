@@ -47,6 +47,9 @@ impl BackupJob {
     }
 
     async fn prune(&mut self, writer: &BackupWriter, repository: &Repository) -> Result<(), Error> {
+        if matches!(self.keep, Some(Retention::Period(_))) && !writer.cx.is_time_trusted()? {
+            return Ok(());
+        }
         if let Some(keep) = self.keep.filter(|_| !self.is_pruned) {
             self.pruner.run(repository, keep, &writer.cx.dir.spill(), false).await?;
         }
@@ -62,8 +65,7 @@ impl BackupJob {
         }
         let repository = Repository::open_to_write(writer.cx.config.machine.as_ref(), &self.place)?;
         let newest_ms = writer.newest(&repository).await?.map(|it| it.time_ms);
-        let begun_ms = clock.wall_ms();
-        let age = newest_ms.map(|it| Duration::from_millis(begun_ms.saturating_sub(it)));
+        let (begun_ns, age) = (clock.monotonic_ns(), newest_ms.and_then(|it| clock.age_of(it)));
         if let Some(age) = age.filter(|age| *age < self.every) {
             self.prune(writer, &repository).await?;
             self.due_in = Some(self.every.saturating_sub(age));
@@ -75,7 +77,7 @@ impl BackupJob {
         self.runner.note_progress(Job::Backup, progress.join("; "));
         self.is_pruned = false;
         self.prune(writer, &repository).await?;
-        let took = Duration::from_millis(clock.wall_ms().saturating_sub(begun_ms));
+        let took = Duration::from_nanos(clock.monotonic_ns().saturating_sub(begun_ns));
         self.due_in = Some(self.every.saturating_sub(took));
         Ok(())
     }

@@ -44,7 +44,7 @@ impl Mirror {
         let listed = bucket.list_objects(&data_root()).await?;
         // A file is planned before it is written, so the state now knows of all that are listed.
         let applied = self.proposer.linearizable().await?;
-        let (view, now_ms) = (self.cx.store.as_ref(), self.cx.clock.wall_ms());
+        let (view, now_ms) = (self.cx.store.as_ref(), self.cx.clock.trusted_ms());
         let referenced = referenced(view)?;
         if !catalog::erasure_queue(view)?.is_empty() {
             // Queries may still read the files that it has replaced.

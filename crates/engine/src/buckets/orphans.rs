@@ -89,7 +89,7 @@ impl Mirror {
         // An entry that is behind this index names a location where something was put less than a day ago.
         self.proposer.linearizable().await?;
         let claimed = catalog::locations(self.cx.view())?;
-        let now_ms = self.cx.clock.wall_ms();
+        let now_ms = self.cx.clock.trusted_ms();
         for (drawn, (newest_ms, keys)) in listed {
             let location = format!("{name}/{drawn}");
             if claimed.contains(&location) {
@@ -138,7 +138,7 @@ impl Mirror {
         self.proposer.linearizable().await?;
         let named = catalog::blobs(self.cx.view(), name, "", usize::MAX)?;
         let named: BTreeSet<u128> = named.into_iter().map(|(_, record)| record.blob.id).collect();
-        let now_ms = self.cx.clock.wall_ms();
+        let now_ms = self.cx.clock.trusted_ms();
         for (id, (newest_ms, keys)) in listed.into_iter().filter(|(id, _)| !named.contains(id)) {
             let this = (name.to_owned(), id);
             if before.contains(&this) && newest_ms.saturating_add(UNNAMED_MS) < now_ms {

@@ -61,6 +61,11 @@ impl Membership {
         self.step_down_for(Target::OneOf(nodes)).await;
     }
 
+    /// As [`Self::step_down`], if a voter without a fault of its own can take over.
+    pub(crate) async fn step_down_for_fit_voter(&self) {
+        self.step_down_for(Target::Writable).await;
+    }
+
     async fn step_down_for(&self, target: Target<'_>) {
         if self.cx.is_single_node() || self.cx.raft.settle_role().await.is_err() || !self.cx.leads()
         {
@@ -147,7 +152,7 @@ impl Membership {
                 } else if is_slow
                     || self.proposer.backpressure().check(CommandKind::Append).is_err()
                 {
-                    self.step_down_for(Target::Writable).await;
+                    self.step_down_for_fit_voter().await;
                 }
             } else {
                 // A follower may lack entries because they have not come yet, and nobody waits for its disk.

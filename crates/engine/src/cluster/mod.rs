@@ -1,5 +1,7 @@
-//! The cluster: membership, leadership transfer, and the comparison of replicas.
+//! The cluster: membership, leadership transfer, and the comparison of replicas and clocks.
 
+#[cfg(not(simulation))]
+pub(crate) mod clock_check;
 pub(crate) mod digest_check;
 pub(crate) mod leader_transfer;
 pub(crate) mod membership;

@@ -8,18 +8,21 @@ use std::time::Duration;
 
 use alluvium_query::LockCall;
 use alluvium_state_machine::catalog;
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{
     AdvisoryKey, AdvisoryLocks, Command, DefinitionFault, LockMode, Maintenance, Rejection,
 };
 use tokio::sync::Notify;
 
 use super::ClientEffects;
+use super::lease_watch::LeaseWatch;
 use crate::api::Caller;
 use crate::error::Error;
 use crate::log::proposer::Proposer;
 
 /// How long the locks of a failed node are kept.
 const LEASE_MS: u64 = 30_000;
+pub(super) const LEASE: Duration = Duration::from_millis(LEASE_MS);
 const RENEWAL: Duration = Duration::from_secs(5);
 /// The age of a lease from which a statement renews it before it runs.
 const TRUSTED_NS: u64 = 15_000_000_000;
@@ -107,7 +110,10 @@ impl Lease {
         let command = Command::Maintenance(Maintenance::Lock(command));
         let result = proposer.propose(&Caller::system(), command, &[]).await.map(drop);
         match &result {
-            Ok(()) => (self.held, self.logged, self.renewed_at_ns) = (held, Some(locks), now_ns),
+            Ok(()) => {
+                self.hold(proposer, held);
+                (self.logged, self.renewed_at_ns) = (Some(locks), now_ns);
+            }
             Err(error) => self.logged = before.filter(|_| error.had_no_effect()),
         }
         self.is_lost = is_refusal(&result, &DefinitionFault::LocksExpired);
@@ -125,13 +131,34 @@ impl Lease {
         if self.logged != Some(held.modes()) || self.is_stale(proposer, &held) {
             return self.propose(proposer, held).await;
         }
-        self.held = held;
+        self.hold(proposer, held);
         Ok(())
+    }
+
+    /// As [`Self::change`] to `held`, which adds `lock`. It removes expired leases that have that.
+    async fn take(&mut self, effects: &ClientEffects, held: Held, lock: Lock) -> Result<(), Error> {
+        let proposer = &effects.proposer;
+        let result = self.change(proposer, held.clone()).await;
+        if !is_refusal(&result, &DefinitionFault::LockHeld)
+            || proposer.cluster_format()? < DEPENDENCY_FORMAT
+        {
+            return result;
+        }
+        let expired = effects.shared.leases.expired_in_the_way(&proposer.cx, self.holder, lock)?;
+        let Some(expired) = expired.filter(|it| !it.is_empty()) else { return result };
+        let command = Command::Maintenance(Maintenance::ExpireLeases(expired));
+        proposer.propose(&Caller::system(), command, &[]).await?;
+        self.change(proposer, held).await
+    }
+
+    fn hold(&mut self, proposer: &Proposer, held: Held) {
+        proposer.set_fence((held != Held::default()).then_some(self.holder));
+        self.held = held;
     }
 
     /// Gives up locks. If the log cannot be told now, the next renewal tells it.
     async fn release(&mut self, proposer: &Proposer, rest: Held) {
-        self.held = rest.clone();
+        self.hold(proposer, rest.clone());
         if let Err(error) = self.change(proposer, rest).await {
             tracing::debug!(%error, "could not release advisory locks yet");
         }
@@ -167,6 +194,11 @@ impl Locks {
             }
             return Ok(is_changed);
         };
+        if proposer.cx.is_single_node() {
+            // In an earlier format, a jump of the clock would end a lease.
+            proposer.who.check_any_writer()?;
+            proposer.require_format(DEPENDENCY_FORMAT).await?;
+        }
         if !self.is_used.swap(true, Ordering::AcqRel) {
             (lease.holder, lease.logged) = (proposer.cx.draw_id(), Some(BTreeMap::new()));
             effects.spawn(Arc::clone(self).keep(proposer.clone()));
@@ -175,7 +207,7 @@ impl Locks {
             true => _ = held.transaction.insert(lock),
             false => *held.session.entry(lock).or_default() += 1,
         }
-        let result = lease.change(proposer, held).await;
+        let result = lease.take(effects, held, lock).await;
         match (is_refusal(&result, &DefinitionFault::LockHeld), waits) {
             (true, false) => Ok(false),
             (is_held, _) => {
@@ -242,6 +274,7 @@ impl Locks {
     pub(crate) async fn wait(
         &self,
         proposer: &Proposer,
+        leases: &LeaseWatch,
         before: Held,
         lock: Lock,
     ) -> Result<(), Error> {
@@ -257,9 +290,14 @@ impl Locks {
         drop(lease);
         loop {
             tokio::time::sleep(POLL).await;
-            if catalog::locked_until(cx.view(), holder, lock)?
-                <= cx.clock.wall_ms().max(catalog::clock(cx.view())?)
-            {
+            let is_free = match DEPENDENCY_FORMAT <= proposer.cluster_format()? {
+                true => leases.expired_in_the_way(cx, holder, lock)?.is_some(),
+                false => {
+                    let now_ms = cx.clock.wall_ms().max(catalog::clock(cx.view())?);
+                    catalog::locked_until(cx.view(), holder, lock)? <= now_ms
+                }
+            };
+            if is_free {
                 return Ok(());
             }
         }

@@ -4,6 +4,7 @@
 //! node's runtime.
 
 pub(crate) mod advisory_locks;
+pub(crate) mod lease_watch;
 pub(crate) mod sequences;
 
 use std::collections::BTreeMap;
@@ -15,24 +16,28 @@ use alluvium_types::{SequenceId, SequencePosition};
 use futures::FutureExt as _;
 use tokio::runtime::Handle;
 
+use crate::context::Context;
 use crate::error::Error;
 use crate::log::proposer::Proposer;
 use crate::runtime::tasks::Tasks;
 use advisory_locks::SessionLocks;
+use lease_watch::LeaseWatch;
 use sequences::Blocks;
 
 /// What all clients of a node share.
 #[derive(Debug)]
 pub(crate) struct SharedEffects {
     blocks: Blocks,
+    pub(crate) leases: LeaseWatch,
     runtime: Handle,
     tasks: Tasks,
 }
 
 impl SharedEffects {
     /// Must be called on the node's runtime.
-    pub(crate) fn new(tasks: &Tasks) -> Self {
-        Self { blocks: Blocks::default(), runtime: Handle::current(), tasks: tasks.clone() }
+    pub(crate) fn new(cx: &Context, tasks: &Tasks) -> Result<Self, Error> {
+        let (blocks, leases) = (Blocks::default(), LeaseWatch::new(cx)?);
+        Ok(Self { blocks, leases, runtime: Handle::current(), tasks: tasks.clone() })
     }
 }
 

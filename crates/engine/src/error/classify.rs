@@ -118,6 +118,7 @@ impl Error {
                     Fault::Immutable(_) | Fault::FrozenOnBranch(_) => Some("42809"),
                     Fault::ConsumerMoved(_) => Some("40001"),
                     Fault::LockHeld => Some("55P03"),
+                    Fault::LocksExpired => Some("08006"),
                     _ => None,
                 }
             }

@@ -142,6 +142,7 @@ pub(crate) fn storage_kind(error: &alluvium_storage::Error) -> ErrorKind {
     let is_misused = matches!(
         error,
         Storage::WrongBucket { .. }
+            | Storage::Superseded { .. }
             | Storage::NoConditionalPut { .. }
             | Storage::SymbolicLink { .. }
             | Storage::Key { .. }

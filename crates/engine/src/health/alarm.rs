@@ -36,6 +36,8 @@ pub enum AlarmKind {
     CertificateExpiring,
     /// A consumer is behind by more than half of its hold, or has lost history.
     ConsumerLagging,
+    /// A clock differs from those of the other members, or has jumped.
+    ClockSkew,
 }
 
 impl AlarmKind {
@@ -47,6 +49,7 @@ impl AlarmKind {
         Self::WritesRefused,
         Self::Corruption,
         Self::BucketUnreachable,
+        Self::ClockSkew,
         Self::JobFailing,
         Self::LaggingMember,
         Self::LowDisk,
@@ -72,6 +75,7 @@ impl AlarmKind {
             Self::FormatMismatch => "format_mismatch",
             Self::RequestPanicked => "request_panicked",
             Self::BucketUnreachable => "bucket_unreachable",
+            Self::ClockSkew => "clock_skew",
             Self::BackupOverdue => "backup_overdue",
             Self::ConsumerLagging => "consumer_lagging",
             Self::CertificateExpiring => "certificate_expiring",

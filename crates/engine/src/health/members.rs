@@ -97,7 +97,9 @@ impl HealthChecker {
         let Some(peers) = &self.cx.peers else { return };
         loop {
             // Other members transfer leadership only to one that does not report this.
-            let is_unfit = self.write_alarm().is_some() || self.probes.is_isolated();
+            let is_unfit = self.write_alarm().is_some()
+                || self.probes.is_isolated()
+                || self.cx.clock.is_unfit();
             self.proposer.backpressure().note_refuses_writes(is_unfit);
             self.publish_report();
             let others = self.cx.other_members();

@@ -22,6 +22,7 @@ use crate::runtime::tasks::RequestPanics;
 
 mod alarm;
 mod checks;
+mod clock;
 mod consumers;
 mod isolation;
 pub(crate) mod members;
@@ -73,7 +74,7 @@ impl HealthChecker {
         let mut alarms =
             [self.task_alarms(), self.corruption_alarms(), self.job_alarms(), self.probe_alarms()]
                 .concat();
-        alarms.extend(self.unreachable_leader_alarm());
+        alarms.extend(self.unreachable_leader_alarm().into_iter().chain(self.clock_alarm()));
         alarms.extend(self.write_alarm().into_iter().chain(self.disk_alarm()));
         alarms
     }
@@ -83,7 +84,7 @@ impl HealthChecker {
         Health {
             verdict: alarm::verdict(&alarms, self.voters(), self.cx.raft.agreed_at()),
             alarms,
-            notices: self.notices(),
+            notices: self.notices().into_iter().chain(self.clock_notice()).collect(),
             cluster_format: self.proposer.cluster_format().ok(),
         }
     }

@@ -79,14 +79,14 @@ impl fmt::Debug for Probes {
 impl HealthChecker {
     /// Probes for as long as it is awaited.
     pub(crate) async fn probe(&self) {
-        let (mut newest_ms, mut leads_since_ms) = (None, self.cx.clock.wall_ms());
+        let (mut newest_ms, mut leads_since_ns) = (None, self.cx.clock.monotonic_ns());
         loop {
             tokio::time::sleep(PROBE_EVERY).await;
             self.probe_buckets().await;
             if !self.cx.leads() {
-                (newest_ms, leads_since_ms) = (None, self.cx.clock.wall_ms());
+                (newest_ms, leads_since_ns) = (None, self.cx.clock.monotonic_ns());
             }
-            let overdue = self.probe_backups(&mut newest_ms, leads_since_ms).await;
+            let overdue = self.probe_backups(&mut newest_ms, leads_since_ns).await;
             self.probes.found.send_modify(|found| found.overdue = overdue);
         }
     }
@@ -126,21 +126,21 @@ impl HealthChecker {
     async fn probe_backups(
         &self,
         newest_ms: &mut Option<u64>,
-        leads_since_ms: u64,
+        leads_since_ns: u64,
     ) -> Option<Duration> {
         let Schedule { place, every, .. } =
             self.probes.schedule.get().filter(|_| self.cx.leads())?;
-        let overdue = |since_ms: u64| {
-            Some(Duration::from_millis(self.cx.clock.wall_ms().saturating_sub(since_ms)))
-                .filter(|age| every.saturating_mul(2).saturating_add(BACKUP_GRACE) < *age)
-        };
-        if newest_ms.is_none_or(|it| overdue(it).is_some()) {
+        let is_overdue =
+            |age: &Duration| every.saturating_mul(2).saturating_add(BACKUP_GRACE) < *age;
+        let age_of = |time_ms: Option<u64>| self.cx.clock.age_of(time_ms?);
+        if age_of(*newest_ms).is_none_or(|age| is_overdue(&age)) {
             let newest = backup::newest_time_ms(self.cx.config.machine.as_ref(), place);
             if let Ok(Ok(found)) = tokio::time::timeout(PROBE_TIMEOUT, newest).await {
                 *newest_ms = found;
             }
         }
-        overdue(newest_ms.unwrap_or(leads_since_ms))
+        let leads_for = Duration::from_nanos(self.cx.clock.monotonic_ns() - leads_since_ns);
+        Some(age_of(*newest_ms).unwrap_or(leads_for)).filter(is_overdue)
     }
 
     /// Returns the Unix time at which each certificate expires.
@@ -213,7 +213,7 @@ fn expiries(pem: &[u8]) -> impl Iterator<Item = i64> {
         .filter_map(|it| Some(it.parse_x509().ok()?.validity().not_after.timestamp()))
 }
 
-fn roughly(seconds: u64) -> String {
+pub(super) fn roughly(seconds: u64) -> String {
     let units = [(DAY_SECONDS.unsigned_abs(), "days"), (3_600, "hours"), (60, "minutes")];
     let (length, unit) =
         units.into_iter().find(|(length, _)| 2 * length <= seconds).unwrap_or((1, "seconds"));

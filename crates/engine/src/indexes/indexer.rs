@@ -324,7 +324,7 @@ impl Indexer {
             index: index.clone(),
             new: new.clone(),
             replaced: replaced.to_vec(),
-            clock: Arc::clone(&cx.clock),
+            clock: Arc::clone(&cx.clock) as _,
         };
         // Lance trains a quantizer without yielding.
         let build = detachable(builder.run());

@@ -80,6 +80,7 @@ fn describe(
 
 /// Returns the names of the tables that a command changes, as far as they are still known.
 pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<String> {
+    let command = command.unfenced();
     // `name_of` falls back to the id.
     let known =
         |dataset: DatasetKey| Some(name_of(dataset)).filter(|name| *name != dataset.to_string());
@@ -165,6 +166,7 @@ fn detail(command: &Command, name_of: TableNames<'_>) -> String {
                 shares => format!("{write}; combines {} of sessions", counted(shares, "write")),
             }
         }
+        Command::Fenced(fenced) => detail(&fenced.command, name_of),
         Command::Append(append) => source_detail(append.source),
         Command::Upsert(upsert) => source_detail(upsert.source),
         Command::Tombstone(tombstone) => match (&tombstone.predicate, tombstone.source) {
@@ -209,11 +211,17 @@ fn detail(command: &Command, name_of: TableNames<'_>) -> String {
             }
             None => format!("delete {name:?} in bucket {bucket}"),
         },
-        Command::Checkpoint(Checkpoint::Point) => "point".to_owned(),
-        Command::Checkpoint(Checkpoint::Agreed { point, digest }) => {
-            format!("digest at index {point} is {}", hex(digest))
+        Command::Checkpoint(command) => checkpoint(*command),
+    }
+}
+
+fn checkpoint(command: Checkpoint) -> String {
+    match command {
+        Checkpoint::Point => "point".to_owned(),
+        Checkpoint::Agreed { point, digest } => {
+            format!("digest at index {point} is {}", hex(&digest))
         }
-        Command::Checkpoint(Checkpoint::Disputed { point }) => {
+        Checkpoint::Disputed { point } => {
             format!("no majority agrees on the digest at index {point}")
         }
     }
@@ -265,7 +273,13 @@ fn maintenance(command: &Maintenance) -> String {
         }
         Maintenance::Hold { upload, .. } => format!("hold for upload {upload}"),
         Maintenance::SetPolicy { settings, .. } => format!("set {}", listed(settings)),
-        Maintenance::EnforceRetention { .. } => "enforce retention".to_owned(),
+        Maintenance::ExpireLeases(all) => format!("expire {}", counted(all.len() as u64, "lease")),
+        Maintenance::RewindClock(it) => {
+            format!("rewind log time by {} ms", it.from_ms.saturating_sub(it.to_ms))
+        }
+        Maintenance::EnforceRetention { .. } | Maintenance::EnforceRetentionAt { .. } => {
+            "enforce retention".to_owned()
+        }
         Maintenance::PauseJob { job, is_paused: true } => format!("pause job {job}"),
         Maintenance::PauseJob { job, is_paused: false } => format!("resume job {job}"),
         Maintenance::CreateTag { name, .. } => format!("create tag {name}"),

@@ -58,7 +58,7 @@ impl Proposer {
 
     /// Returns the newest format that this node may propose. A single node raises the format with
     /// the first entry that needs it.
-    fn usable_format(&self) -> Result<u16, Error> {
+    pub(crate) fn usable_format(&self) -> Result<u16, Error> {
         if self.cx.is_single_node() { Ok(FORMAT_VERSION) } else { self.cluster_format() }
     }
 

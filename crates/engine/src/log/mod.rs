@@ -5,6 +5,7 @@ pub(crate) mod backpressure;
 mod branch;
 mod dependents;
 pub(crate) mod description;
+mod fence;
 pub(crate) mod format;
 pub(crate) mod lost_entries;
 pub(crate) mod priority;

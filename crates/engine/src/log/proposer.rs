@@ -19,6 +19,7 @@ use crate::api::Caller;
 use crate::context::Context;
 use crate::error::Error;
 use crate::log::backpressure::Backpressure;
+use crate::log::fence::Fence;
 use crate::log::format::Formats;
 use crate::log::routing::Route;
 use crate::privileges::Identity;
@@ -40,6 +41,8 @@ pub(crate) struct Proposer {
     pub(crate) who: Arc<Identity>,
     /// `None` on the main branch.
     pub(super) branch: Option<Arc<OnBranch<Arc<RocksStore>>>>,
+    /// `None` unless it acts for a connection.
+    pub(super) fence: Option<Arc<Fence>>,
     /// Whether its writes ignore requests for priority.
     pub(crate) has_priority: bool,
     /// Set in the handles of callers, so that an open transaction or appender keeps the node running.
@@ -69,6 +72,7 @@ impl Proposer {
             who: Arc::default(),
             has_priority: false,
             branch: None,
+            fence: None,
             _keep_open: None,
             shared,
             cx,
@@ -91,7 +95,7 @@ impl Proposer {
 
     /// Returns the node's own handle.
     pub(crate) fn as_system(&self) -> Self {
-        Self { branch: None, ..self.detached().acting_for(Identity::default()) }
+        Self { branch: None, fence: None, ..self.detached().acting_for(Identity::default()) }
     }
 
     pub(crate) fn backpressure(&self) -> &Arc<Backpressure> {
@@ -133,6 +137,7 @@ impl Proposer {
         self.protect_dependents(&command).await?;
         self.raise_before(&command).await?;
         self.await_priority(caller, &command).await?;
+        self.await_clock().await?;
         let (kind, begun_ns) = (command.kind(), self.cx.clock.monotonic_ns());
         let span = alluvium_trace::proposal(kind.name());
         let entry = self.entry_of(caller, command, body)?;
@@ -156,6 +161,9 @@ impl Proposer {
         &self,
         command: Command,
     ) -> Result<Option<Response>, Error> {
+        if self.await_clock().await.is_err() {
+            return Ok(None);
+        }
         self.submit(Route::IfLeading, self.entry_of(&Caller::system(), command, &[])?).await
     }
 
@@ -197,7 +205,7 @@ impl Proposer {
             actor: self.actor(caller),
             proposed_at_ms: self.cx.clock.wall_ms(),
             expected_index: caller.expected_index,
-            command,
+            command: self.fenced(command)?,
         };
         let entry = Entry::command(&envelope, body)?;
         let (value, limit) = (entry.as_bytes().len() as u64, self.entry_bytes_max());

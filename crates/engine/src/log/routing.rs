@@ -22,6 +22,8 @@ const QUORUM_POLL: Duration = Duration::from_millis(500);
 const APPLY_MAX: Duration = Duration::from_secs(30);
 /// Between two tries of a call that found no leader.
 const TRY_AGAIN: Duration = Duration::from_millis(50);
+/// Between two checks whether the clock was compared.
+const CLOCK_POLL: Duration = Duration::from_millis(10);
 
 /// Between two tries of a node to learn how far it must catch up.
 const CATCH_UP_AGAIN: Duration = Duration::from_millis(200);
@@ -177,6 +179,19 @@ impl Proposer {
             }
             tokio::time::sleep(TRY_AGAIN).await;
         }
+    }
+
+    /// Waits until this node has compared its clock, which it does once it hears a leader.
+    pub(super) async fn await_clock(&self) -> Result<(), Error> {
+        let mut waited = Duration::ZERO;
+        while !self.cx.clock.may_stamp() {
+            if self.leader_timeout() <= waited || self.cx.is_stopping() {
+                return Err(RaftError::Unavailable.into());
+            }
+            tokio::time::sleep(CLOCK_POLL).await;
+            waited += CLOCK_POLL;
+        }
+        Ok(())
     }
 
     fn leader_timeout(&self) -> Duration {

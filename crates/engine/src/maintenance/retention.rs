@@ -4,6 +4,8 @@
 use std::time::Duration;
 
 use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::PolicyRecord;
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{CatalogChange, Command, DatasetKey, Expire, LogIndex, Maintenance, Outcome};
 
 use crate::config::Config;
@@ -27,9 +29,9 @@ impl Periodic for ExpireJob {
     }
 
     async fn run(&mut self, scheduler: &Scheduler) -> Result<(), Error> {
-        let now_ms = scheduler.cx.clock.wall_ms();
+        let (now_ms, trusted_ms) = (scheduler.cx.clock.wall_ms(), scheduler.cx.clock.trusted_ms());
         let mut trash = catalog::trash(scheduler.cx.view())?;
-        trash.retain(|(_, record)| record.purge_at_ms <= now_ms);
+        trash.retain(|(_, record)| record.purge_at_ms <= trusted_ms);
         for (dataset, record) in trash.into_iter().take(ENTRIES_PER_RUN) {
             purge(scheduler, dataset, record.dropped_at).await?;
         }
@@ -39,11 +41,14 @@ impl Periodic for ExpireJob {
             }
         }
         let mut due = catalog::policies(scheduler.cx.view())?;
-        due.retain(|(_, record)| record.needs_mark(now_ms) || record.due_floor(now_ms).is_some());
+        due.retain(|(_, it)| it.needs_mark(now_ms) || it.due_floor(trusted_ms).is_some());
         // The longest overdue first, so that no table starves.
         due.sort_by_key(|(_, record)| record.marks.last().copied());
-        for (dataset, _) in due.into_iter().take(ENTRIES_PER_RUN) {
-            let command = Command::Maintenance(Maintenance::EnforceRetention { dataset });
+        for (dataset, record) in due.into_iter().take(ENTRIES_PER_RUN) {
+            let Some(command) = enforcement(scheduler, dataset, &record, trusted_ms)? else {
+                continue;
+            };
+            let command = Command::Maintenance(command);
             if let Some(Outcome::Expired { floor, .. }) = scheduler.propose_job(command).await? {
                 let name = scheduler.cx.name_of(dataset);
                 scheduler.runner.note_progress(
@@ -54,6 +59,27 @@ impl Periodic for ExpireJob {
         }
         Ok(())
     }
+}
+
+/// Returns the command that marks a table, and expires no more than the trusted time allows.
+fn enforcement(
+    scheduler: &Scheduler,
+    dataset: DatasetKey,
+    record: &PolicyRecord,
+    trusted_ms: u64,
+) -> Result<Option<Maintenance>, Error> {
+    let (cx, proposer) = (&scheduler.cx, &scheduler.proposer);
+    let log_ms = catalog::clock(cx.view())?.max(cx.clock.wall_ms());
+    if cx.is_time_trusted()? || record.due_floor(log_ms).is_none() {
+        return Ok(Some(Maintenance::EnforceRetention { dataset }));
+    }
+    // A mark alone is no reason to raise the format of a single node.
+    let format = match record.due_floor(trusted_ms) {
+        Some(_) => proposer.usable_format()?,
+        None => proposer.cluster_format()?,
+    };
+    let command = Maintenance::EnforceRetentionAt { dataset, trusted_ms };
+    Ok((DEPENDENCY_FORMAT <= format).then_some(command))
 }
 
 async fn purge(

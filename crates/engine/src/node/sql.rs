@@ -45,7 +45,8 @@ impl Node {
     /// notices. Its clones share the session, and must run one statement or transaction at a time.
     #[must_use]
     pub fn with_sql_session(&self) -> Self {
-        Self { session: Some(Arc::default()), ..self.clone() }
+        let (parts, proposer) = (Arc::clone(&self.parts), self.proposer.with_fence());
+        Self { parts, proposer, session: Some(Arc::default()) }
     }
 
     /// Sets the schemas in which this handle's SQL session looks up unqualified names, and another

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use alluvium_peer::{PeerCalls, Peers};
 use alluvium_raft::{EffectSender, Fault, LeaderHint, RaftConfig, RaftNode, Timings};
 use alluvium_state_machine::{Effect, MetaStore};
-use alluvium_stdx::{Spawner as _, SteadyClock};
+use alluvium_stdx::Spawner as _;
 use alluvium_types::LogIndex;
 use alluvium_wal::{Reader, StreamId, WalHandle};
 use futures::FutureExt as _;
@@ -19,6 +19,7 @@ use tokio::sync::{Notify, mpsc};
 use super::Parts;
 use crate::authentication::authenticator::Authenticator;
 use crate::buckets::request_log::RequestLog;
+use crate::cluster::clock_check::{ClockCheck, open_clock};
 use crate::cluster::peer_port::{Port, check_join_addresses, identify, peer_identity};
 use crate::config::{Config, DeltaLake};
 use crate::context::Context;
@@ -107,7 +108,8 @@ impl Node {
             None => (start.single_node().await?, None),
             Some((peers, threads)) => threads.run(start.member(peers, dir.wal()).boxed()).await?,
         };
-        let clock = Arc::new(SteadyClock::over(config.machine.clock()));
+        fence_copy(&buckets, &raft, peers.is_some()).boxed().await?;
+        let clock = Arc::new(open_clock(&config, &dir, store.as_ref())?);
         let (ids, wal) = (Mutex::new(config.machine.prng()), Mutex::new(Some(log.service)));
         let cx = Arc::new(Context { config, raft, peers, store, clock, lifecycle, ids, wal, dir });
         let parts = Parts::new(&cx, buckets, request_log, log.handle.reader().clone(), quarantine)?;
@@ -120,9 +122,17 @@ impl Node {
             Some((port, transport)) => node.serve_peers(port, transport).await?,
             None => cx.lifecycle.mark_caught_up(),
         }
+        node.start_clock_check().boxed().await;
         let lance_job = Box::pin(node.parts.integrity.lance.load()).await;
         node.start_tasks(effects_receiver, lance_job);
         Ok(node)
+    }
+
+    /// A jump since the last run is saved before the first entry can carry it.
+    async fn start_clock_check(&self) {
+        let mut check = ClockCheck::new(Arc::clone(&self.replica().membership));
+        check.correct().await;
+        self.spawn(self.replica().until_stopped("clock-check", check.run()));
     }
 
     /// Serves the peer port until the node stops. A node that bootstraps a cluster is its first voter.
@@ -164,7 +174,8 @@ impl Node {
             (Arc::clone(&self.parts.request_log), Arc::clone(&integrity.exporter));
         let [watcher, checker, lance_checker] = [(); 3].map(|()| Arc::clone(integrity));
         let lance = Arc::clone(&integrity.lance);
-        let prober = health.clone();
+        let (prober, shared) = (health.clone(), Arc::clone(&self.parts.effects));
+        let proposer = replica.proposer.clone();
         let mut tasks = replica.storage_tasks(effects);
         tasks.extend(replica.control_tasks());
         tasks.extend([
@@ -177,6 +188,7 @@ impl Node {
             replica.periodic(Arc::new(own.eraser()), EraseJob::default()).on_thread(),
             replica.until_stopped("peer-health", async move { health.poll_members().await }),
             replica.until_stopped("probes", async move { prober.probe().await }),
+            replica.until_stopped("leases", async move { shared.leases.run(&proposer).await }),
             Task::new("corruption-watch", async move { watcher.watch_corruption().await }),
             Task::new("bucket-errors", async move { request_log.run(&lifecycle).await }),
             replica.until_stopped("lance", async move { lance.run(lance_job).await }).on_thread(),
@@ -256,12 +268,12 @@ impl Parts {
             inventory: Arc::clone(inventory),
             cx: Arc::clone(cx),
         });
-        let tasks = Tasks::new(&cx.clock, &cx.lifecycle);
+        let tasks = Tasks::new(&(Arc::clone(&cx.clock) as _), &cx.lifecycle);
         let query = Arc::new(open_query(&replica, &tasks, directory)?);
         let indexer = Arc::new(Indexer::new(Arc::clone(&integrity.lance), Arc::clone(&query)));
         let (request_log, peer_status) = (Arc::new(request_log), Arc::default());
         Ok(Self {
-            effects: Arc::new(crate::effects::SharedEffects::new(&tasks)),
+            effects: Arc::new(crate::effects::SharedEffects::new(cx, &tasks)?),
             query,
             tasks,
             metrics,
@@ -338,6 +350,22 @@ impl Start {
         }
         Ok((raft, Some(calls)))
     }
+}
+
+/// The copy of a single node runs without changing the original's buckets, as a backup may have
+/// to. That of a member is refused: it could let nodes join that have no epoch yet.
+async fn fence_copy(
+    buckets: &BucketRegistry,
+    raft: &RaftNode,
+    is_member: bool,
+) -> Result<(), Error> {
+    let Err(error) = buckets.check_epochs().await else { return Ok(()) };
+    if is_member {
+        drop(raft.shutdown().await);
+        return Err(error);
+    }
+    tracing::warn!(error = error_chain(&error), "the data directory is an outdated copy");
+    Ok(())
 }
 
 /// Says why consensus did not start. A disk without room is told as that: the same directory opens when there is some.

@@ -10,7 +10,6 @@ use alluvium_metastore::RocksStore;
 use alluvium_peer::{FileParts, Host, NotAdmitted};
 use alluvium_raft::AppliedState;
 use alluvium_state_machine::catalog;
-use alluvium_stdx::Clock;
 use alluvium_storage::Bucket;
 use alluvium_types::codec::FORMAT_VERSION;
 use alluvium_types::{Entry, ErrorKind, LogIndex};
@@ -20,6 +19,7 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use object_store::path::Path as ObjectPath;
 use tokio::sync::watch;
 
+use crate::clock::NodeClock;
 use crate::cluster::digest_check::Digests;
 use crate::cluster::membership::ClientUrls;
 use crate::files::garbage_collector::SweepReports;
@@ -40,7 +40,7 @@ pub(crate) struct PeerHost {
     pub(crate) formats: Arc<Formats>,
     pub(crate) store: Arc<RocksStore>,
     pub(crate) jobs: Arc<FileJobs>,
-    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<NodeClock>,
 }
 
 impl Host for PeerHost {
@@ -53,7 +53,7 @@ impl Host for PeerHost {
                 false => NotAdmitted::NotNow(error.to_string()),
             }
         })?;
-        if carries_rows(kind) && self.backpressure.is_behind() {
+        if !self.clock.may_stamp() || (carries_rows(kind) && self.backpressure.is_behind()) {
             return Err(NotAdmitted::Busy);
         }
         // One clock stamps: another node's that is ahead would end everybody's sessions.
@@ -72,6 +72,11 @@ impl Host for PeerHost {
 
     fn health(&self) -> Bytes {
         self.health.borrow().clone()
+    }
+
+    #[cfg(not(simulation))]
+    fn wall_ms(&self) -> Option<u64> {
+        Some(self.clock.machine_ms())
     }
 
     fn reported(&self, node: u64, swept: LogIndex) {

@@ -17,6 +17,7 @@ use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
 use crate::api::{Caller, Written};
+use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::context::Context;
 use crate::error::Error;
@@ -104,9 +105,9 @@ impl SimulatedReplica {
         let Setup { config, identity: (cluster_id, node_id), raft, store, peers, is_fresh } = setup;
         let identity = NodeIdentity { cluster_id, node_id, joined: true };
         let dir = DataDir::simulated(config.data_dir.clone(), identity);
-        let (store, clock, lifecycle) =
-            (Arc::new(store), config.machine.clock(), Lifecycle::default());
-        let journal = Journal::new(Arc::clone(&clock), Vec::new());
+        let (store, lifecycle) = (Arc::new(store), Lifecycle::default());
+        let clock = Arc::new(NodeClock::new(config.machine.clock(), None, false));
+        let journal = Journal::new(config.machine.clock(), Vec::new());
         let buckets =
             BucketRegistry::open(&config, &dir, &store, journal, lifecycle.clone(), is_fresh)
                 .await?;

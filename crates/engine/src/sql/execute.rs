@@ -8,9 +8,12 @@ use std::sync::Arc;
 use alluvium_query::{Change, Described, NewView, Pending};
 use alluvium_query::{Statement, StatementTimer};
 use alluvium_types::{Command, LogIndex, Maintenance, Role};
+use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use crate::api::{Caller, Written};
+use crate::clock::Comparison;
+use crate::cluster::clock_check;
 use crate::error::Error;
 use crate::job_runner::Job;
 use crate::sql::query::SqlExecutor;
@@ -102,6 +105,9 @@ impl SqlExecutor {
                 "ALTER TABLE",
                 &self.tables.set_policy(caller, &name, settings).await?,
             )),
+            Change::ConfirmClock => {
+                Ok(Executed::of("ALTER SYSTEM", &self.confirm_clock().boxed().await?))
+            }
             Change::PauseJob { job, is_paused } => {
                 Ok(Executed::of("ALTER SYSTEM", &self.pause_job(caller, &job, is_paused).await?))
             }
@@ -150,6 +156,18 @@ impl SqlExecutor {
             let index = self.execute(caller, view.statement()?).await?.index;
             Ok(Written { index, count: 1 })
         })
+    }
+
+    async fn confirm_clock(&self) -> Result<Written, Error> {
+        self.proposer.who.check_role(Role::Admin)?;
+        if matches!(self.cx.clock.comparison(), Comparison::Outlier { .. }) {
+            let message =
+                "cannot confirm the clock of this node: a majority of the voters has another time";
+            return Err(alluvium_query::Error::refused("55000", message.to_owned()).into());
+        }
+        self.cx.clock.confirm();
+        clock_check::rewind(&self.proposer.as_system()).await?;
+        Ok(Written { index: self.cx.applied(), count: 1 })
     }
 
     pub(crate) async fn pause_job(

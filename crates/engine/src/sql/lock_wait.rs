@@ -7,6 +7,7 @@ use alluvium_query::Statement;
 use tokio::time::Instant;
 
 use crate::api::SqlOptions;
+use crate::effects::SharedEffects;
 use crate::effects::advisory_locks::{Held, Locks};
 use crate::error::Error;
 use crate::log::proposer::Proposer;
@@ -19,6 +20,7 @@ const FAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// The wait of one query.
 pub(crate) struct LockWait {
     locks: Arc<Locks>,
+    effects: Arc<SharedEffects>,
     proposer: Proposer,
     before: Held,
     releases: u64,
@@ -42,6 +44,7 @@ impl LockWait {
         let releases = locks.releases().await;
         Some(Self {
             locks,
+            effects: Arc::clone(&executor.tables.effects),
             proposer,
             before,
             releases,
@@ -64,7 +67,7 @@ impl LockWait {
             return output.map(Some);
         }
         drop(output);
-        let wait = self.locks.wait(&self.proposer, self.before.clone(), lock);
+        let wait = self.locks.wait(&self.proposer, &self.effects.leases, self.before.clone(), lock);
         let message = "timed out waiting for an advisory lock that another connection holds";
         let waited =
             tokio::time::timeout_at(self.deadline, self.proposer.cx.unless_stopping(wait)).await;

@@ -66,7 +66,7 @@ pub(crate) fn open_query(
         log: Arc::new(NodeLog::new(raft.clone())),
         buckets: Arc::new(buckets.clone()),
         system: Arc::new(facts),
-        clock: config.machine.clock(),
+        clock: Arc::clone(&replica.cx.clock) as _,
     };
     let start = |threads| {
         let started = QueryThreads::start(threads, tasks);

@@ -97,7 +97,7 @@ impl Periodic for TtlJob {
 /// Returns `None` if a concurrent change of the table may have made it do nothing.
 async fn delete_expired(executor: &SqlExecutor, dataset: DatasetKey) -> Result<Option<u64>, Error> {
     let (cx, caller) = (&executor.cx, Caller::named(Job::Ttl.name()));
-    let now_ms = cx.clock.wall_ms();
+    let now_ms = cx.clock.trusted_ms();
     let Some(sql) = statement(cx.view(), dataset, cx.applied(), now_ms)? else { return Ok(None) };
     // After a rename, the statement could mean another table or column.
     let is_wanted = |at| Ok(statement(cx.view(), dataset, at, now_ms)?.as_ref() == Some(&sql));

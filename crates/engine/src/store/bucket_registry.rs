@@ -1,6 +1,6 @@
 //! The buckets of a node: its own directory, in-memory buckets, and shared buckets.
 //!
-//! A bucket's marker is checked before anything is written to it or deleted from it.
+//! A bucket's marker and epoch are checked before anything is written to it or deleted from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,6 +23,7 @@ use crate::error::{Error, error_chain};
 use crate::runtime::lifecycle::Lifecycle;
 use crate::runtime::machine::Machine;
 use crate::store::data_dir::DataDir;
+use crate::store::epochs::Epochs;
 
 /// How long the start of a node waits for a bucket that others serve.
 const REACH_MAX: Duration = Duration::from_secs(5);
@@ -35,12 +36,13 @@ pub(crate) struct BucketRegistry {
     cluster: Uuid,
     /// The node's own, and those of its settings, which go before the log's.
     given: Arc<BTreeMap<String, Bucket>>,
-    store: Arc<RocksStore>,
+    pub(super) store: Arc<RocksStore>,
     machine: Arc<dyn Machine>,
     // Buckets of the log that were used, with the entry that put each there; held for a map operation only.
     opened: Arc<Mutex<BTreeMap<String, OpenBucket>>>,
     // Shared buckets whose marker was seen since the node was opened; held for a set operation only.
     marked: Arc<Mutex<BTreeSet<(String, LogIndex)>>>,
+    pub(super) epochs: Arc<Epochs>,
     /// What became of requests to them.
     journal: Journal,
     pub(crate) cache: Arc<DiskCache>,
@@ -96,7 +98,8 @@ impl BucketRegistry {
         let mut given = shared(config)?;
         let names: Vec<String> = given.keys().cloned().collect();
         given.insert(DEFAULT_BUCKET.to_owned(), own);
-        let watched = |(name, bucket): (String, Bucket)| (name, bucket.watched_by(&journal));
+        let epochs = Epochs::open(config, dir);
+        let watched = |(name, it): (String, Bucket)| (name, epochs.guard(it.watched_by(&journal)));
         let given: BTreeMap<_, _> = given.into_iter().map(watched).collect();
         let buckets = Self {
             cluster: Uuid::from_u128(dir.identity().cluster_id),
@@ -105,6 +108,7 @@ impl BucketRegistry {
             machine: Arc::clone(&config.machine),
             opened: Arc::default(),
             marked: Arc::default(),
+            epochs,
             journal,
             cache: Arc::new(DiskCache::new(
                 dir.cache(),
@@ -215,7 +219,7 @@ impl BucketRegistry {
             true => Bucket::in_memory(name),
             false => self.machine.shared_bucket(name, &place)?,
         };
-        let new = (changed_at, bucket.watched_by(&self.journal));
+        let new = (changed_at, self.epochs.guard(bucket.watched_by(&self.journal)));
         // Of two that are opened at once the first stays: a file may be in its memory already.
         let mut opened = opened();
         let found = opened.entry(name.to_owned()).or_insert_with(|| new.clone());
@@ -254,7 +258,13 @@ impl BucketRegistry {
     pub(crate) async fn probe(&self, name: &str) -> Result<(), Error> {
         match self.get(name) {
             Ok(bucket) if bucket.kind() == BucketKind::Shared => {
-                self.check_marker(&bucket, opening_of(self.store.as_ref(), name)?).await
+                let opening = opening_of(self.store.as_ref(), name)?;
+                self.check_marker(&bucket, opening).await?;
+                if opening == Opening::Existing {
+                    self.check_epoch(name, false).await
+                } else {
+                    Ok(())
+                }
             }
             Ok(_) | Err(Error::BucketNotFound { .. }) => Ok(()),
             Err(error) => Err(error),
@@ -292,7 +302,8 @@ impl BucketRegistry {
             true => Opening::Existing,
             false => opening_of(self.store.as_ref(), name)?,
         };
-        self.lifecycle.unless_stopping(self.marked(name, opening)).await
+        let bucket = self.lifecycle.unless_stopping(self.marked(name, opening)).await?;
+        self.lifecycle.unless_stopping(self.check_epoch(name, true)).await.map(|()| bucket)
     }
 
     /// Returns a bucket to read or delete in: it was claimed before.
@@ -308,7 +319,11 @@ impl BucketRegistry {
                 Opening::Claim => Ok(None),
                 Opening::Existing => Err(error),
             },
-            found => found.map(Some),
+            Err(error) => Err(error),
+            Ok(bucket) => {
+                let checked = self.lifecycle.unless_stopping(self.check_epoch(name, false));
+                checked.await.map(|()| Some(bucket))
+            }
         }
     }
 

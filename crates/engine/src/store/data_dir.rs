@@ -323,6 +323,14 @@ impl DataDir {
         self.root.join("corrupt-files")
     }
 
+    pub(crate) fn clock(&self) -> PathBuf {
+        self.root.join("clock")
+    }
+
+    pub(crate) fn bucket_epochs(&self) -> PathBuf {
+        self.root.join("bucket-epochs")
+    }
+
     pub(crate) fn cache(&self) -> PathBuf {
         self.root.join("cache")
     }

@@ -123,6 +123,9 @@ pub struct ProgressReply {
     /// The responding node's alarms and resources, as JSON. An older version reports none.
     #[prost(bytes = "bytes", tag = "7")]
     pub health: ::prost::bytes::Bytes,
+    /// What the clock of the responding node's machine shows. An older version reports nothing.
+    #[prost(uint64, optional, tag = "8")]
+    pub wall_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberProgress {

@@ -21,6 +21,7 @@ impl Planner {
     ) -> Result<Change, Error> {
         Ok(match text {
             ParsedMaintenance::Pause { job, is_paused } => Change::PauseJob { job, is_paused },
+            ParsedMaintenance::ConfirmClock => Change::ConfirmClock,
             ParsedMaintenance::Pin { table, is_pinned } => {
                 let name = self.dataset(&ObjectName::from(table), scope)?.name().to_owned();
                 Change::Pin { name, is_pinned }

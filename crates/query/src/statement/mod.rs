@@ -94,6 +94,8 @@ pub enum Change {
         /// Whether it is paused from now on.
         is_paused: bool,
     },
+    /// `ALTER SYSTEM CONFIRM CLOCK`.
+    ConfirmClock,
     /// `CREATE EXTENSION vector`, which does nothing: the type is built in.
     CreateExtension,
     /// `CREATE INDEX`, `ALTER INDEX` and `DROP INDEX`.

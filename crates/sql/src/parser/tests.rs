@@ -43,6 +43,7 @@ const STATEMENTS: [(&str, &str, bool); 37] = [
     ("ALTER SEQUENCE s RESTART", "Ddl", true),
     ("ALTER SYSTEM RESET dialect", "Ddl", false),
     ("ALTER SYSTEM PAUSE JOB ttl", "Maintenance", false),
+    ("ALTER SYSTEM CONFIRM CLOCK", "Maintenance", false),
     ("DROP VIEW a, b CASCADE", "Drop", true),
     ("DROP SCHEMA s CASCADE", "Ddl", true),
     ("CREATE OR REPLACE TEMP VIEW v AS SELECT 1", "View", true),

@@ -1,14 +1,13 @@
 //! Advisory locks, which are leases, and the conflicts between the row locks of transactions.
 
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::limits::{ADVISORY_LOCKS_MAX, WRITTEN_KEYS_MAX};
-use alluvium_types::{
-    AdvisoryLocks, DatasetKey, DefinitionFault, LogIndex, Outcome, Rejection, RowLocks,
-};
+use alluvium_types::{AdvisoryLocks, DatasetKey, DefinitionFault, Outcome, Rejection, RowLocks};
 
 use super::draft::{Draft, Stop};
 use crate::record::{LockHolder, RecentLocks};
-use crate::view::decode_record;
-use crate::{Key, Table};
+use crate::view::ViewError;
+use crate::{Key, Table, catalog};
 
 /// The key hashes that a table's record keeps; a lock of the whole table counts as one.
 const RECENT_HASHES_MAX: usize = 4 * WRITTEN_KEYS_MAX;
@@ -28,12 +27,12 @@ pub(super) fn advisory(draft: &mut Draft<'_>, command: &AdvisoryLocks) -> Result
         }
         Some(_) | None => {}
     }
-    for (key, value) in draft.view().scan_prefix(table, &Key::empty(), LogIndex::MAX)? {
-        let other: LockHolder = decode_record(table, &value)?;
-        let conflicts =
-            |(key, mode)| other.locks.get(key).is_some_and(|it| it.conflicts_with(mode));
-        let is_in_the_way = command.locks.iter().map(|(key, mode)| (key, *mode)).any(conflicts);
-        let overdue_ms = draft.now_ms.checked_sub(other.expires_at_ms);
+    let expires_by_log_time = catalog::format(draft.view())? < DEPENDENCY_FORMAT;
+    for (holder, other) in catalog::leases(draft.view())? {
+        let key = Key::lock_holder(holder);
+        let is_in_the_way = command.locks.iter().any(|(key, mode)| other.blocks(*key, *mode));
+        let overdue_ms =
+            draft.now_ms.checked_sub(other.expires_at_ms).filter(|_| expires_by_log_time);
         if key == own || overdue_ms.is_some_and(|ms| is_in_the_way || LEASE_MS_MAX < ms) {
             draft.delete(table, key);
         } else if is_in_the_way {
@@ -46,6 +45,22 @@ pub(super) fn advisory(draft: &mut Draft<'_>, command: &AdvisoryLocks) -> Result
         draft.put(table, own, &LockHolder { serial, expires_at_ms, locks })?;
     }
     Ok(Outcome::Maintained)
+}
+
+pub(super) fn expire(draft: &mut Draft<'_>, leases: &[(u128, u64)]) -> Result<Outcome, Stop> {
+    for &(holder, serial) in leases {
+        let (table, key) = (Table::AdvisoryLock, Key::lock_holder(holder));
+        if draft.record::<LockHolder>(table, &key)?.is_some_and(|it| it.serial == serial) {
+            draft.delete(table, key);
+        }
+    }
+    Ok(Outcome::Maintained)
+}
+
+/// Returns whether the holder of a fenced command has no lease.
+pub(super) fn has_lost(draft: &Draft<'_>, holder: Option<u128>) -> Result<bool, ViewError> {
+    let Some(holder) = holder else { return Ok(false) };
+    Ok(draft.view().get(Table::AdvisoryLock, &Key::lock_holder(holder))?.is_none())
 }
 
 pub(super) fn rows(draft: &mut Draft<'_>, locks: &RowLocks) -> Result<(), Stop> {

@@ -32,8 +32,13 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Maintenance) -> Result<Outc
         Maintenance::Allocate(asked) => super::sequences::allocate(draft, asked),
         Maintenance::SweepHeads => super::streams::sweep(draft),
         Maintenance::Lock(locks) => super::locks::advisory(draft, locks),
+        Maintenance::ExpireLeases(leases) => super::locks::expire(draft, leases),
+        Maintenance::RewindClock(command) => super::rewind::apply(draft, *command),
         Maintenance::SetPolicy { dataset, settings } => set_policy(draft, *dataset, settings),
-        Maintenance::EnforceRetention { dataset } => enforce_retention(draft, *dataset),
+        Maintenance::EnforceRetention { dataset } => enforce_retention(draft, *dataset, u64::MAX),
+        Maintenance::EnforceRetentionAt { dataset, trusted_ms } => {
+            enforce_retention(draft, *dataset, *trusted_ms)
+        }
         Maintenance::PauseJob { job, is_paused } => pause(draft, job, *is_paused),
         Maintenance::CreateIndex { dataset, index } => indexes::create(draft, *dataset, index),
         Maintenance::AlterIndex { dataset, name, change } => {
@@ -126,17 +131,22 @@ pub(super) fn set_lance(
     Ok(())
 }
 
-fn enforce_retention(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outcome, Stop> {
+fn enforce_retention(
+    draft: &mut Draft<'_>,
+    dataset: DatasetKey,
+    trusted_ms: u64,
+) -> Result<Outcome, Stop> {
+    let now_ms = draft.now_ms.min(trusted_ms);
     let table = draft.live_dataset(dataset)?;
     let mut record = catalog::policy(draft.view(), dataset)?;
     if record.policy.retention_ms.is_none() {
         return Ok(Outcome::Maintained);
     }
     let mut outcome = Outcome::Maintained;
-    if let Some(due) = record.due_floor(draft.now_ms) {
+    if let Some(due) = record.due_floor(now_ms) {
         let held = catalog::holding_tag(draft.view(), &table)?.map_or(due, |(_, index)| index);
         let base = expire::merge_base(draft, dataset)?.map_or(due, |(_, index)| index);
-        let followed = catalog::holding_consumer(draft.view(), &table, draft.now_ms)?;
+        let followed = catalog::holding_consumer(draft.view(), &table, now_ms)?;
         let floor = due.min(held).min(base).min(followed.map_or(due, |it| it.1)).max(table.floor);
         let (versions_pruned, more) = expire::move_floor(draft, table, floor)?;
         // A mark stays due until all below it is pruned.

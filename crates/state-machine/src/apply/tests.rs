@@ -23,6 +23,7 @@ mod rows;
 mod sequences;
 mod sessions;
 mod streams;
+mod time;
 mod transactions;
 mod truncation;
 mod views;

@@ -6,8 +6,21 @@ use crate::record::LockHolder;
 use crate::view::{View, ViewError, decode_record};
 use crate::{Key, Table};
 
-/// Returns the log time up to which connections other than `holder` keep it from a lock; zero if
-/// none does.
+/// Returns the lease of each connection that has advisory locks.
+///
+/// # Errors
+/// A local fault.
+pub fn leases(view: &dyn View) -> Result<Vec<(u128, LockHolder)>, ViewError> {
+    let table = Table::AdvisoryLock;
+    let decode = |(key, value): (Key, Vec<u8>)| {
+        let holder = key.0.as_slice().try_into().map(u128::from_be_bytes).ok();
+        Ok((holder.ok_or(ViewError::Dangling { table })?, decode_record(table, &value)?))
+    };
+    view.scan_prefix(table, &Key::empty(), LogIndex::MAX)?.into_iter().map(decode).collect()
+}
+
+/// Returns the log time up to which connections other than `holder` keep it from a lock, below
+/// cluster format 15; zero if none does.
 ///
 /// # Errors
 /// A local fault.
@@ -16,14 +29,6 @@ pub fn locked_until(
     holder: u128,
     (key, mode): (AdvisoryKey, LockMode),
 ) -> Result<u64, ViewError> {
-    let mut until_ms = 0;
-    for (id, value) in view.scan_prefix(Table::AdvisoryLock, &Key::empty(), LogIndex::MAX)? {
-        let other: LockHolder = decode_record(Table::AdvisoryLock, &value)?;
-        if id != Key::lock_holder(holder)
-            && other.locks.get(&key).is_some_and(|it| it.conflicts_with(mode))
-        {
-            until_ms = until_ms.max(other.expires_at_ms);
-        }
-    }
-    Ok(until_ms)
+    let others = leases(view)?.into_iter().filter(|(id, it)| *id != holder && it.blocks(key, mode));
+    Ok(others.map(|(_, it)| it.expires_at_ms).max().unwrap_or(0))
 }

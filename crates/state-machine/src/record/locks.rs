@@ -10,10 +10,18 @@ use bincode::{Decode, Encode};
 pub struct LockHolder {
     /// That of its last command.
     pub serial: u64,
-    /// The log time from which another connection can take them.
+    /// The log time from which another connection can take them, below cluster format 15.
     pub expires_at_ms: u64,
     /// The locks.
     pub locks: BTreeMap<AdvisoryKey, LockMode>,
+}
+
+impl LockHolder {
+    /// Returns whether it keeps another connection from a lock.
+    #[must_use]
+    pub fn blocks(&self, key: AdvisoryKey, mode: LockMode) -> bool {
+        self.locks.get(&key).is_some_and(|it| it.conflicts_with(mode))
+    }
 }
 
 /// The row locks of the latest commits on one table.

@@ -216,6 +216,12 @@ impl Key {
         Self::dataset(key).then(&time_ms.to_be_bytes())
     }
 
+    /// A key of [`Table::Rewind`].
+    #[must_use]
+    pub fn rewind(time_ms: u64) -> Self {
+        Self(time_ms.to_be_bytes().to_vec())
+    }
+
     /// A key of [`Table::RecentWrite`].
     #[must_use]
     pub fn recent_write(index: LogIndex) -> Self {

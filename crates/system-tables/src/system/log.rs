@@ -200,11 +200,11 @@ impl Row {
 
 fn dataset_of(scope: &QueryScope, envelope: &Envelope) -> Result<Option<String>, Error> {
     if let Command::Register(register) | Command::RegisterWith(RegisterWith { register, .. }) =
-        &envelope.command
+        envelope.command.unfenced()
     {
         return Ok(Some(register.name.to_string()));
     }
-    if let Command::Catalog(change) = &envelope.command
+    if let Command::Catalog(change) = envelope.command.unfenced()
         && let Some(name) = change.new_table()
     {
         return Ok(Some(name.to_string()));

@@ -8,7 +8,7 @@ impl Command {
     /// Returns the attestation of a file that the command carries.
     #[must_use]
     pub fn attestation(&self) -> Option<&Attest> {
-        match self {
+        match self.unfenced() {
             Self::Attest(attest) => Some(attest),
             Self::AttestIn(written) | Self::Maintenance(Maintenance::StageFile { written, .. }) => {
                 Some(&written.attest)
@@ -20,7 +20,7 @@ impl Command {
     /// Returns where the rows of an append or upsert are.
     #[must_use]
     pub fn row_source(&self) -> Option<RowSource> {
-        match self {
+        match self.unfenced() {
             Self::Append(Append { source, .. }) | Self::Upsert(Upsert { source, .. }) => {
                 Some(*source)
             }
@@ -32,7 +32,7 @@ impl Command {
     /// Returns the number of rows in the body of this command's entry, if the body holds rows.
     #[must_use]
     pub fn inline_rows(&self) -> Option<u32> {
-        if let Self::Stage(stage) = self {
+        if let Self::Stage(stage) = self.unfenced() {
             return match stage.content {
                 StageContent::Rows { rows, .. } | StageContent::KeyedRows { rows, .. } => {
                     Some(rows)
@@ -50,7 +50,7 @@ impl Command {
     /// alone. Reads only the block's count and does not validate the rest.
     #[must_use]
     pub fn inline_keys(&self, body: &[u8]) -> Option<u32> {
-        let is_key_block = match self {
+        let is_key_block = match self.unfenced() {
             Self::Stage(stage) => stage.content == StageContent::Keys,
             Self::Tombstone(tombstone) => tombstone.source == TombstoneSource::Inline,
             Self::Keyed(keyed) => return keyed.write.command().inline_keys(body),
@@ -69,7 +69,7 @@ impl Command {
             Step::Upsert(upsert) => Some((upsert.dataset, upsert.source)),
             _ => None,
         };
-        match self {
+        match self.unfenced() {
             Self::Transaction(transaction) => {
                 transaction.steps.iter().filter_map(of_step).collect()
             }

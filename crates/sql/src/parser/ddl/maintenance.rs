@@ -38,13 +38,19 @@ pub enum ParsedMaintenance {
         /// True to pause it.
         is_paused: bool,
     },
+    /// `ALTER SYSTEM CONFIRM CLOCK`.
+    ConfirmClock,
 }
 
 /// Reads what follows `ALTER SYSTEM`.
-pub(super) fn pause(words: &mut Cursor<'_>) -> Result<ParsedMaintenance, Error> {
+pub(super) fn system(words: &mut Cursor<'_>) -> Result<ParsedMaintenance, Error> {
+    if words.take("CONFIRM") {
+        words.expect("CLOCK")?;
+        return Ok(ParsedMaintenance::ConfirmClock);
+    }
     let is_paused = words.take("PAUSE");
     if !is_paused && !words.take("RESUME") {
-        return Err(words.expected("PAUSE JOB or RESUME JOB"));
+        return Err(words.expected("PAUSE JOB, RESUME JOB or CONFIRM CLOCK"));
     }
     words.expect("JOB")?;
     Ok(ParsedMaintenance::Pause { job: words.ident()?.value.to_lowercase(), is_paused })

@@ -163,7 +163,7 @@ pub(crate) fn alter_system(words: &mut Cursor<'_>) -> Result<Statement, Error> {
     words.expect("SYSTEM")?;
     let is_set = words.take("SET");
     if !is_set && !words.take("RESET") {
-        return maintenance::pause(words).map(Statement::Maintenance);
+        return maintenance::system(words).map(Statement::Maintenance);
     }
     let switch = |word: &str| {
         ["off", "false", "on", "true"].iter().position(|it| *it == word).map(|nth| 2 <= nth)

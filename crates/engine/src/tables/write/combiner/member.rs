@@ -108,6 +108,7 @@ impl Group {
     ) -> Result<Option<Self>, Error> {
         let is_free = write.is_small(reads)
             && caller.expected_index.is_none()
+            && !tables.proposer.is_fenced()
             && reads.priority.is_empty()
             && tables.guarded_tables(reads)?.is_empty()
             && (caller.session.is_none() || tables.proposer.can_write_by_key()?);

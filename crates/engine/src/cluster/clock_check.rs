@@ -1,0 +1,153 @@
+//! The task that compares this node's clock with those of the voters, rewinds log time that is
+//! ahead, and saves the trusted time for the next start (ADR 0105).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use alluvium_state_machine::{View, catalog};
+use alluvium_types::codec::DEPENDENCY_FORMAT;
+use alluvium_types::{Command, Maintenance, RewindClock};
+use futures::future::join_all;
+
+use crate::clock::trust::Trust;
+use crate::clock::{NodeClock, Reading};
+use crate::cluster::membership::Membership;
+use crate::config::Config;
+use crate::error::{Error, error_chain};
+use crate::log::proposer::Proposer;
+use crate::runtime::blocking::blocking;
+use crate::store::data_dir::DataDir;
+use crate::store::state_file::{self, Stored};
+
+/// The pause between two comparisons, and the timeout of one.
+const EVERY: Duration = Duration::from_secs(1);
+/// The pause until the first comparison that counts.
+const START_EVERY: Duration = Duration::from_millis(25);
+/// The round trip from which a reading says too little, as after a pause of this process.
+const ROUND_TRIP_NS_MAX: u64 = 2_000_000_000;
+/// How much older the saved time may be than the clock.
+const UNSAVED_MS_MAX: u64 = 60_000;
+
+/// Returns the clock of a node that starts, given its last run.
+pub(crate) fn open_clock(
+    config: &Config,
+    dir: &DataDir,
+    view: &dyn View,
+) -> Result<NodeClock, Error> {
+    let last = last_trust(read_saved(dir), catalog::clock(view)?);
+    Ok(NodeClock::new(config.machine.clock(), last, config.peer.is_some()))
+}
+
+fn read_saved(dir: &DataDir) -> Option<Trust> {
+    let Stored::Value([shown_ms, trusted_ms, due_ms]) = state_file::read::<[u64; 3]>(&dir.clock())
+    else {
+        return None;
+    };
+    Some(Trust { shown_ms, trusted_ms, due_ms })
+}
+
+/// Returns what a start would go by. Log time is trusted unless a jump was waiting, so a busy node
+/// has nothing to save.
+fn last_trust(saved: Option<Trust>, log_ms: u64) -> Option<Trust> {
+    let latest_ms = saved.map_or(log_ms, |it| it.trusted_ms.max(log_ms));
+    saved.filter(|it| it.is_waiting()).or((0 < latest_ms).then(|| Trust::at(latest_ms)))
+}
+
+#[derive(Debug)]
+pub(crate) struct ClockCheck {
+    saved: Option<Trust>,
+    membership: Arc<Membership>,
+}
+
+impl ClockCheck {
+    pub(crate) fn new(membership: Arc<Membership>) -> Self {
+        Self { saved: read_saved(&membership.cx.dir), membership }
+    }
+
+    /// Checks for as long as it is awaited.
+    pub(crate) async fn run(mut self) {
+        loop {
+            let pause = if self.membership.cx.clock.may_stamp() { EVERY } else { START_EVERY };
+            tokio::time::sleep(pause).await;
+            self.compare().await;
+            if self.membership.cx.leads() && self.membership.cx.clock.is_unfit() {
+                self.membership.step_down_for_fit_voter().await;
+            }
+            self.correct().await;
+        }
+    }
+
+    /// Rewinds log time and saves the trusted time, as far as either is needed.
+    pub(crate) async fn correct(&mut self) {
+        let rewound = rewind(&self.membership.proposer).await;
+        if let Err(error) = rewound.and(self.save().await) {
+            tracing::debug!(error = error_chain(&error), "could not correct or save the time");
+        }
+    }
+
+    async fn compare(&self) {
+        let cx = &self.membership.cx;
+        let Some(peers) = &cx.peers else { return };
+        // With a leader, a majority is running. Polling earlier would only delay that comparison.
+        if !cx.clock.may_stamp() && self.membership.live_leader().is_none() {
+            return;
+        }
+        let mut voters = cx.members();
+        voters.retain(|member| member.votes);
+        let others = voters.iter().filter(|member| member.node != cx.node_id());
+        let polls = others.map(|member| async move {
+            let sent_ns = cx.clock.monotonic_ns();
+            let wall_ms = peers.poll(&member.peer(), EVERY).await?.wall_ms;
+            let now_ns = cx.clock.monotonic_ns();
+            let reading =
+                wall_ms.map(|wall_ms| Reading { wall_ms, at_ns: sent_ns.midpoint(now_ns) });
+            (now_ns - sent_ns <= ROUND_TRIP_NS_MAX).then_some((member, reading))
+        });
+        let responses = Vec::from_iter(join_all(polls).await.into_iter().flatten());
+        let readings = responses.iter().filter_map(|(member, it)| Some((member.node, (*it)?)));
+        let votes = voters.iter().any(|member| member.node == cx.node_id());
+        cx.clock.compare(&Vec::from_iter(readings), voters.len(), votes);
+        // A leader stamps again what a follower forwards.
+        if voters.len() < 2 * (responses.len() + usize::from(votes))
+            || responses.iter().any(|(member, _)| member.leads)
+        {
+            cx.clock.allow_stamps();
+        }
+    }
+
+    async fn save(&mut self) -> Result<(), Error> {
+        let cx = &self.membership.cx;
+        let trust = cx.clock.trust();
+        let Some(last) = last_trust(self.saved, catalog::clock(cx.view())?) else { return Ok(()) };
+        let is_outdated = last.is_waiting() != trust.is_waiting()
+            || UNSAVED_MS_MAX < last.trusted_ms.abs_diff(trust.trusted_ms)
+            || UNSAVED_MS_MAX < last.due_ms.abs_diff(trust.due_ms);
+        // Otherwise the next start would trust log time that is still ahead.
+        if is_outdated && (trust.is_waiting() || cx.log_time_ahead_ms()?.is_none()) {
+            let Trust { shown_ms, trusted_ms, due_ms } = trust;
+            let path = cx.dir.clock();
+            blocking(move || state_file::write(&path, &[shown_ms, trusted_ms, due_ms])).await?;
+            self.saved = Some(trust);
+        }
+        Ok(())
+    }
+}
+
+/// Moves log time back to this node's clock, if it leads and that is confirmed.
+pub(crate) async fn rewind(proposer: &Proposer) -> Result<(), Error> {
+    let cx = &proposer.cx;
+    while cx.leads()
+        && cx.log_time_ahead_ms()?.is_some()
+        && cx.clock.may_rewind()
+        && DEPENDENCY_FORMAT <= proposer.usable_format()?
+    {
+        let (from_ms, to_ms) = (catalog::clock(cx.view())?, cx.clock.wall_ms());
+        let right_until_ms = catalog::last_right_time(cx.view(), to_ms)?;
+        let command = Maintenance::RewindClock(RewindClock { from_ms, to_ms, right_until_ms });
+        if proposer.propose_leading(Command::Maintenance(command)).await?.is_none() {
+            break;
+        }
+        tracing::info!(by_ms = from_ms.saturating_sub(to_ms), "rewinding log time");
+    }
+    Ok(())
+}

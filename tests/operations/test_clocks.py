@@ -1,0 +1,204 @@
+"""Clocks that are wrong: on one member, and on a single node."""
+
+import subprocess
+import time
+from datetime import UTC, datetime
+
+import pytest
+from support import wait_for
+
+HOUR, DAY = 3600, 86400
+
+# Adds the seconds in a file to the wall clock. The file is mapped, so a test can change it.
+SHIM = r"""
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+static volatile long *offset;
+__attribute__((constructor)) static void map(void) {
+    offset = mmap(0, sizeof *offset, PROT_READ, MAP_SHARED, open(getenv("OFFSET"), O_RDONLY), 0);
+}
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    int failed = syscall(SYS_clock_gettime, clock, now);
+    if (offset && clock == CLOCK_REALTIME) now->tv_sec += *offset;
+    return failed;
+}
+"""
+
+
+class Clock:
+    def __init__(self, library, path):
+        self.path = path
+        path.write_bytes(bytes(8))
+        self.prefix = ["env", f"LD_PRELOAD={library}", f"OFFSET={path}"]
+
+    def set(self, seconds):
+        with self.path.open("r+b") as file:
+            file.write(seconds.to_bytes(8, "little", signed=True))
+
+
+@pytest.fixture
+def clock(tmp_path):
+    library = tmp_path / "clock.so"
+    words = ["cc", "-shared", "-fPIC", "-xc", "-", "-o", library]
+    subprocess.run(words, input=SHIM, text=True, check=True)
+    return Clock(library, tmp_path / "offset")
+
+
+def restart(node):
+    node.kill()
+    node.start()
+
+
+def now():
+    """Returns a time that no change shares."""
+    time.sleep(0.01)
+    taken = datetime.now(UTC).isoformat()
+    time.sleep(0.01)
+    return taken
+
+
+def create_events(node):
+    node.sql(
+        "CREATE TABLE events (id int PRIMARY KEY, at timestamptz) TTL INTERVAL '30 days' ON at",
+        "INSERT INTO events VALUES (1, now())",
+    )
+
+
+def ids_after_ttl(node):
+    """A new TTL runs at once, and deletes the old row whatever the time is."""
+    node.sql("INSERT INTO events VALUES (2, '2001-01-01')")
+    node.sql("ALTER TABLE events SET TTL INTERVAL '29 days' ON at")
+    wait_for(lambda: node.rows("SELECT id FROM events WHERE id = 2"), [])
+    return node.rows("SELECT id FROM events")
+
+
+def skewed(node):
+    return {name for kind, name in node.alarms() if kind == "clock_skew"}
+
+
+def test_quick_a_single_node_that_starts_ahead_deletes_nothing_and_recovers(serve, clock):
+    node = serve(prefix=clock.prefix)
+    create_events(node)
+    node.sql("CREATE TABLE t (id int)", "CREATE TABLE dropped (id int)", "DROP TABLE dropped")
+    before = now()
+    node.sql("INSERT INTO t VALUES (0)")
+    clock.set(40 * DAY)
+    restart(node)
+    assert ids_after_ttl(node) == [(1,)]
+    assert "ignores that gap" in str(node.cli("status")["notices"])
+    node.sql("INSERT INTO t VALUES (1)")
+    during = now()
+    clock.set(0)
+    restart(node)
+    node.sql("UNDROP TABLE dropped", "INSERT INTO t VALUES (2)")
+    after = now()
+    node.sql("DELETE FROM t")
+    count = "SELECT count(*) FROM t AS OF TIMESTAMP '{}'"
+    assert [node.rows(count.format(it)) for it in (before, after)] == [[(0,)], [(3,)]]
+    assert "a clock was wrong" in node.failure("sql", count.format(during))
+    assert (node.alarms(), node.cli("status")["notices"]) == (set(), [])
+
+
+def test_a_confirmed_clock_is_trusted_in_both_directions(serve, clock):
+    node = serve(prefix=clock.prefix)
+    create_events(node)
+    clock.set(40 * DAY)
+    wait_for(lambda: skewed(node), {"node 1"})
+    assert ids_after_ttl(node) == [(1,)]
+    node.sql("ALTER SYSTEM CONFIRM CLOCK", "ALTER TABLE events SET TTL INTERVAL '20 days' ON at")
+    wait_for(lambda: node.rows("SELECT id FROM events"), [])
+    assert skewed(node) == set()
+    clock.set(0)
+    restart(node)
+    assert skewed(node) == {"node 1"}
+    node.sql("INSERT INTO events VALUES (3, now())")
+    query = f"SELECT id FROM events AS OF TIMESTAMP '{now()}'"
+    assert "a clock was wrong" in node.failure("sql", query)
+    node.sql("ALTER SYSTEM CONFIRM CLOCK")
+    assert node.rows(f"SELECT id FROM events AS OF TIMESTAMP '{now()}'") == [(3,)]
+    assert skewed(node) == set()
+
+
+def test_retention_keeps_history_across_a_jump(serve, clock):
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)")
+    index = node.sql("INSERT INTO t VALUES (1)")["index"]
+    node.sql("DELETE FROM t", "ALTER TABLE t SET (retention = '7 days')")
+    clock.set(40 * DAY)
+    restart(node)
+    runs = "SELECT runs > 1 FROM system.jobs WHERE name = 'expire'"
+    wait_for(lambda: node.rows(runs), [(True,)])
+    assert node.rows(f"SELECT id FROM t AS OF {index}") == [(1,)]
+    node.sql("ALTER SYSTEM CONFIRM CLOCK")
+    wait_for(lambda: node.attempt("sql", f"SELECT id FROM t AS OF {index}").returncode != 0)
+
+
+def test_backups_go_on_and_restore_the_right_time_after_one_from_the_future(serve, clock, tmp_path):
+    place = str(tmp_path / "backups")
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)")
+    node.cli("backup", "create", place)
+    clock.set(8 * HOUR)
+    restart(node)
+    node.sql("INSERT INTO t VALUES (1)")
+    during = now()
+    node.cli("backup", "create", place)
+    clock.set(0)
+    node.flags += ["--backup-to", place, "--backup-every", "2s"]
+    restart(node)
+    node.sql("INSERT INTO t VALUES (2)")
+    after = now()
+    index = node.sql("DELETE FROM t")["index"]
+
+    def newest():
+        words = [node.binary, "backup", "list", place, "-o", "csv"]
+        listed = subprocess.run(words, capture_output=True, text=True, check=True).stdout
+        return max(int(line.split(",")[0]) for line in listed.splitlines()[1:])
+
+    wait_for(lambda: newest() >= index)
+    restore = ["backup", "restore", place, "--table", "t", "--as", "back", "--to"]
+    assert "clock" in node.failure(*restore, during)
+    node.cli(*restore, after)
+    assert node.rows("SELECT id FROM back ORDER BY id") == [(1,), (2,)]
+
+
+@pytest.mark.parametrize("seconds", [40 * DAY, -8 * HOUR])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_an_outlier_has_an_alarm_does_not_lead_and_moves_no_time(serve, clock, seconds, restarts):
+    wrong = serve(peer=True, prefix=clock.prefix)
+    others = [serve(peer=True, first=wrong) for _ in range(2)]
+    wrong.await_voters()
+    create_events(wrong)
+    clock.set(seconds)
+    if restarts:
+        wrong.kill()
+        wrong.is_ready = lambda: wrong.attempt("sql", "SELECT 1").returncode == 0
+        wrong.start()
+    wait_for(lambda: skewed(others[0]), {"node 1"})
+    wait_for(lambda: others[0].cli("status")["leader"] in (2, 3))
+    assert "majority" in wrong.failure("sql", "ALTER SYSTEM CONFIRM CLOCK")
+    assert wrong.http("/readyz")[0] == 200
+    assert ids_after_ttl(wrong) == [(1,)]
+    ((shown,),) = wrong.rows("SELECT extract(epoch FROM now())::bigint")
+    ((logged,),) = wrong.rows("SELECT max(proposed_at_ms) / 1000 FROM system.log")
+    assert max(abs(it - time.time()) for it in (shown, logged)) < 60
+    clock.set(0)
+    wait_for(lambda: skewed(others[0]), set())
+
+
+def test_a_cluster_rewinds_log_time_after_all_clocks_were_ahead(cluster, clock):
+    nodes = cluster(prefix=clock.prefix)
+    nodes[0].sql("CREATE TABLE t (id int)")
+    clock.set(8 * HOUR)
+    ahead = "SELECT extract(epoch FROM now())::bigint"
+    wait_for(lambda: all(time.time() + HOUR < it.rows(ahead)[0][0] for it in nodes))
+    nodes[0].sql("INSERT INTO t VALUES (1)")
+    clock.set(0)
+    query = "SELECT id FROM t AS OF TIMESTAMP '{}'"
+    wait_for(lambda: nodes[1].attempt("sql", query.format(now())).returncode, 0)
+    assert nodes[2].rows(query.format(now())) == [(1,)]
+    wait_for(nodes[0].alarms, set())
