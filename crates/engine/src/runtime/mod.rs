@@ -8,3 +8,5 @@ pub(crate) mod ollama;
 pub(crate) mod startup_progress;
 #[cfg(not(simulation))]
 pub(crate) mod tasks;
+#[cfg(not(simulation))]
+pub(crate) mod write_budget;

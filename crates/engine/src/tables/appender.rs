@@ -18,9 +18,11 @@ use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::replay::{Operation, RequestHash, sequence_conflict};
 use crate::log::targets::Target;
+use crate::runtime::write_budget::{COMMITS, Permit, WAITING_ROWS};
 use crate::tables::ddl::Tables;
 use crate::tables::defaults::COMPUTED_BYTES_MAX;
 use crate::tables::upload::Upload;
+use crate::tables::upload::buffer::Buffer;
 use crate::tables::write::WriteSet;
 use crate::tables::write::activity::Activity;
 use crate::tables::write::key_list::KeyList;
@@ -47,8 +49,10 @@ pub struct Appender {
     upsert: bool,
     /// Set once the table is found.
     table: Option<TableWrite>,
+    /// The rows, while they are few.
     waiting: Checked<Vec<RecordBatch>>,
-    waiting_bytes: u64,
+    /// From then on, those that are not staged.
+    buffered: Buffer,
     /// The bytes of all rows as they were pushed, and with their defaults and generated columns.
     pushed_bytes: u64,
     checked_bytes: u64,
@@ -213,24 +217,34 @@ impl Appender {
                 self.tables.add_keys(keys, &table.target.schema, &rows).await?;
             }
             self.waiting.push(rows);
-            if !self.upsert && self.waiting_bytes > PART_BYTES {
-                self.waiting_bytes = 0;
-                self.events.iter_mut().for_each(|it| it.unnumbered = None);
-                Box::pin(table.stage(&self.tables, std::mem::take(&mut self.waiting), true))
-                    .await?;
+            if PART_BYTES < self.checked_bytes {
+                Box::pin(self.stage_if_due()).await?;
             }
         }
         Ok(())
     }
 
+    /// Buffers the waiting rows of a large write, and stages them once they fill a part.
+    async fn stage_if_due(&mut self) -> Result<(), Error> {
+        let table = self.table.as_mut().expect("it was found");
+        self.events.iter_mut().for_each(|it| it.unnumbered = None);
+        let rows = std::mem::take(&mut self.waiting).into_inner();
+        table.upload.buffer(&mut self.buffered, rows, &WAITING_ROWS).await?;
+        if self.upsert || self.buffered.bytes() <= PART_BYTES {
+            return Ok(());
+        }
+        let _permit = table.upload.admit(self.buffered.bytes()).await?;
+        let rows = read_all(std::mem::take(&mut self.buffered)).await?;
+        table.stage(&self.tables, rows, true).await
+    }
+
     /// Counts the bytes of checked rows against the limits.
     fn count_bytes(&mut self, bytes: u64) -> Result<(), Error> {
-        self.waiting_bytes = self.waiting_bytes.saturating_add(bytes);
         self.checked_bytes = self.checked_bytes.saturating_add(bytes);
         let (mut what, mut limit) =
             ("request with its defaults and generated columns (in bytes)", self.checked_bytes_max);
         if self.upsert {
-            // Its rows stay in memory. Generated columns may grow with their inputs.
+            // Its commit has all rows in memory. Generated columns may grow with their inputs.
             let computed = self.pushed_bytes.saturating_mul(2).saturating_add(COMPUTED_BYTES_MAX);
             (what, limit) = ("upsert (in bytes)", limit.min(computed).min(UPSERT_BYTES_MAX));
         }
@@ -297,6 +311,13 @@ impl Appender {
         let mut activity = Activity::named("(an append)");
         let request = self.request_hash();
         let mut write = WriteSet { may_be_combined, request, ..self.take_table()?.into() };
+        let _permit = match self.buffered.rows() {
+            0 => None,
+            _ => {
+                let buffers = vec![std::mem::take(&mut self.buffered)];
+                Box::pin(add_buffered(&mut write.tables, buffers)).await?
+            }
+        };
         reads.add_expected(&self.caller, write.tables[0].dataset());
         let committed = match count {
             _ if self.upsert && write.tables[0].target.schema.key_columns.is_empty() => {
@@ -335,7 +356,7 @@ impl Appender {
     /// Returns the number of rows that were pushed.
     fn rows(&self) -> usize {
         let waiting: usize = self.waiting.iter().map(RecordBatch::num_rows).sum();
-        waiting + self.table.as_ref().map_or(0, |table| table.staged_rows)
+        waiting + self.buffered.rows() + self.table.as_ref().map_or(0, |table| table.staged_rows)
     }
 
     /// Finds the table, the first time.
@@ -353,7 +374,7 @@ impl Appender {
         Ok(&self.table.as_ref().expect("it was just set").target)
     }
 
-    /// Takes the write of all rows. The table must have been found.
+    /// Takes the write of all rows but the buffered ones. The table must have been found.
     fn take_table(&mut self) -> Result<TableWrite, Error> {
         let mut table = self.table.take().expect("the table was found");
         let numbering = self.events.as_ref().map(|it| &it.numbering);
@@ -363,6 +384,32 @@ impl Appender {
         }
         Ok(table)
     }
+}
+
+/// Gives each table its buffered rows. If they are many, it waits for the memory of their commit.
+async fn add_buffered(
+    tables: &mut [TableWrite],
+    buffers: Vec<Buffer>,
+) -> Result<Option<Permit<'static>>, Error> {
+    let bytes = buffers.iter().map(Buffer::bytes).sum::<u64>();
+    let mut permit = None;
+    if PART_BYTES < bytes {
+        let uploads = Vec::from_iter(tables.iter_mut().map(|it| &mut it.upload));
+        permit = Some(Upload::take_permit(uploads, &COMMITS, bytes).await?);
+    }
+    for (table, buffer) in tables.iter_mut().zip(buffers) {
+        if 0 < buffer.rows()
+            && let Some(rows) = read_all(buffer).await?.joined()?
+        {
+            table.push(rows);
+        }
+    }
+    Ok(permit)
+}
+
+/// Reads buffered rows, which were checked before.
+async fn read_all(buffer: Buffer) -> Result<Checked<Vec<RecordBatch>>, Error> {
+    Ok(Checked::stored(buffer.read().try_collect().await?))
 }
 
 fn seen_by(table: &TableWrite, tables: &Tables) -> Pending {
@@ -413,7 +460,7 @@ impl Tables {
             upsert,
             table: None,
             waiting: Checked::default(),
-            waiting_bytes: 0,
+            buffered: Buffer::default(),
             pushed_bytes: 0,
             checked_bytes: 0,
             checked_bytes_max: u64::MAX,

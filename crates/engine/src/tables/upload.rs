@@ -6,13 +6,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
+use alluvium_query::SpillDirectory;
 use alluvium_stdx::Spawner as _;
 use alluvium_types::limits::{LOAD_PARTS_MAX, UPLOAD_PARTS_MAX};
 use alluvium_types::{
     Command, DatasetKey, FileId, HoldKind, LogIndex, Maintenance, Outcome, PlanFile, Rejection,
     Reservation, Schema, SchemaVersion, Stage, StageContent, UploadFault, UploadId,
 };
+use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use xxhash_rust::xxh3::Xxh3;
@@ -23,9 +26,12 @@ use crate::files::inventory::FileInventory;
 use crate::log::priority::priority_id;
 use crate::log::proposer::Proposer;
 use crate::runtime::tasks::Tasks;
+use crate::runtime::write_budget::{FILES, Permit, STAGING, Share};
 use crate::tables::ddl::Tables;
+use buffer::Buffer;
 use by_reference::Unstaged;
 
+pub(crate) mod buffer;
 mod by_reference;
 
 /// Files of one upload that may wait to be written before the writer waits for them.
@@ -35,12 +41,14 @@ const LOG_SHARE: u64 = 8;
 
 /// The idle time after which an upload that is still needed is renewed.
 const RENEW_NS: u64 = 60_000_000_000;
+const RENEW: Duration = Duration::from_nanos(RENEW_NS);
 
 /// An upload in progress. Dropping it aborts it, unless its commit was proposed.
 pub(crate) struct Upload {
     proposer: Proposer,
     inventory: Arc<FileInventory>,
     tasks: Tasks,
+    spill_directory: SpillDirectory,
     /// The caller without session and condition: parts take no effect of their own.
     actor: Caller,
     id: UploadId,
@@ -57,7 +65,9 @@ pub(crate) struct Upload {
     begun: Option<(DatasetKey, LogIndex)>,
     /// Parts and bytes since the last seal.
     unsealed: (u32, u64),
-    planned: VecDeque<FileId>,
+    planned: VecDeque<(DatasetKey, FileId)>,
+    /// Whether it waits for its files in [`Self::admit`], and so not while it holds a permit.
+    is_admitted: bool,
     /// Set while its parts are written by reference.
     unstaged: Option<Unstaged>,
     /// The applied index when it first kept a part out of the log.
@@ -88,6 +98,7 @@ impl Upload {
             proposer: tables.proposer.detached(),
             inventory: Arc::clone(&tables.inventory),
             tasks: tables.tasks.clone(),
+            spill_directory: tables.query.spill_directory().clone(),
             actor: Caller::named(caller.actor.clone()),
             id: UploadId(id),
             owner: caller.clone(),
@@ -98,6 +109,7 @@ impl Upload {
             begun: None,
             unsealed: (0, 0),
             planned: VecDeque::new(),
+            is_admitted: false,
             unstaged: None,
             buffered_at: None,
             backoff: (0, 0),
@@ -137,6 +149,43 @@ impl Upload {
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// Waits until so many bytes of rows of a large write may be staged. Drop the permit once they
+    /// are, and before waiting for the client.
+    pub(crate) async fn admit(&mut self, bytes: u64) -> Result<Permit<'static>, Error> {
+        self.is_admitted = true;
+        // First, so that a slow bucket does not delay the writes to others.
+        self.stage_files(by_reference::files_max()).await?;
+        self.await_files(PLANNED_FILES_MAX - 1).await?;
+        Self::take_permit(vec![self], &STAGING, bytes).await
+    }
+
+    /// Waits for memory, and keeps uploads from expiring meanwhile.
+    pub(crate) async fn take_permit(
+        mut uploads: Vec<&mut Self>,
+        share: &'static Share,
+        bytes: u64,
+    ) -> Result<Permit<'static>, Error> {
+        let mut permit = std::pin::pin!(share.take(bytes));
+        loop {
+            if let Ok(permit) = tokio::time::timeout(RENEW, permit.as_mut()).await {
+                return Ok(permit);
+            }
+            for upload in &mut uploads {
+                upload.keep_alive().await?;
+            }
+        }
+    }
+
+    /// Adds batches to a buffer, which spills if `share` is full.
+    pub(crate) async fn buffer(
+        &self,
+        buffer: &mut Buffer,
+        batches: Vec<RecordBatch>,
+        share: &'static Share,
+    ) -> Result<(), Error> {
+        buffer.extend(batches, share, &self.spill_directory, &self.inventory.leases).await
     }
 
     /// Opens it for a definition that is not committed. Returns what its parts must name.
@@ -185,7 +234,7 @@ impl Upload {
                 self.buffered_at.get_or_insert(self.proposer.cx.applied());
                 self.unstaged = Some(Unstaged::default());
             }
-            if let Some(unstaged) = &mut self.unstaged {
+            if self.unstaged.is_some() {
                 let plan = PlanFile {
                     dataset,
                     upload: self.id,
@@ -193,8 +242,7 @@ impl Upload {
                     first_part: part,
                     rows: 0,
                 };
-                unstaged.push(plan, rows, body.clone());
-                return Ok(());
+                return Box::pin(self.keep_part(plan, rows, body.clone())).await;
             }
         }
         self.send_part(Stage { dataset, upload: self.id, part, content }, body).await
@@ -228,6 +276,8 @@ impl Upload {
         if file_bytes == 0 && self.unstaged.is_some() {
             Box::pin(self.flush()).await?;
         }
+        // Writing a file takes several times its size.
+        let file_bytes = file_bytes.min(FILES.input_bytes_max().unwrap_or(u64::MAX));
         match self.unstaged {
             Some(_) => Box::pin(self.write_if_due(file_bytes)).await,
             None => self.seal_in_log(dataset, file_bytes).await,
@@ -240,7 +290,7 @@ impl Upload {
             Box::pin(self.flush()).await?;
         }
         self.check_erasures(dataset)?;
-        self.await_files(dataset, 0).await
+        self.await_files(0).await
     }
 
     async fn seal_in_log(&mut self, dataset: DatasetKey, file_bytes: u64) -> Result<(), Error> {
@@ -252,18 +302,18 @@ impl Upload {
                 self.send_unless_consumed(seal, &[]).await?
             {
                 // A follower would wait for minutes to learn that the store fails for the leader too.
-                self.planned.extend(file.filter(|_| self.backoff.0 == 0));
+                self.planned.extend(file.filter(|_| self.backoff.0 == 0).map(|it| (dataset, it)));
             }
             self.unsealed = (0, 0);
-            self.await_files(dataset, PLANNED_FILES_MAX - 1).await?;
+            self.await_files(PLANNED_FILES_MAX - 1 + usize::from(self.is_admitted)).await?;
         }
         Ok(())
     }
 
     /// Waits until at most `left` files of the upload are still to be written.
-    async fn await_files(&mut self, dataset: DatasetKey, left: usize) -> Result<(), Error> {
+    async fn await_files(&mut self, left: usize) -> Result<(), Error> {
         while left < self.planned.len()
-            && let Some(file) = self.planned.pop_front()
+            && let Some((dataset, file)) = self.planned.pop_front()
         {
             match self.inventory.await_file(dataset, file).await {
                 // The job retries. The rows are safe in the log, whose limit stops the writer.

@@ -61,7 +61,7 @@ impl Appender {
         let streams = self.table.as_ref().map(|it| it.streams(&self.tables)).transpose()?.flatten();
         if !streams.is_some_and(|it| it.follows_heads(self.tables.cx.view(), &self.waiting)) {
             (self.table, self.varying, self.waiting) = (None, None, Default::default());
-            (self.waiting_bytes, self.checked_bytes) = (0, 0);
+            self.checked_bytes = 0;
             self.target().await?;
             for rows in unnumbered {
                 self.take_complete(rows.clone()).await?;

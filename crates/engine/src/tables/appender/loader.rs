@@ -12,12 +12,13 @@ use alluvium_types::{
 };
 use arrow::datatypes::SchemaRef;
 
-use super::Appender;
+use super::{Appender, add_buffered};
 use crate::api::{Caller, RegisterOptions};
 use crate::error::{Error, StatementFault};
 use crate::log::replay::Operation;
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
+use crate::tables::upload::buffer::Buffer;
 use crate::tables::write::activity::Activity;
 use crate::tables::write::key_list::KeyList;
 use crate::tables::write::read_set::ReadSet;
@@ -87,6 +88,8 @@ pub struct Loader {
     origin: Origin,
     /// The new tables, and the rows and lineage of the tables before the current one.
     write: WriteSet,
+    /// The buffered rows of each table in `write`.
+    buffers: Vec<Buffer>,
     /// Whether a retry may become another entry, so that the log cannot recognize it.
     may_differ: bool,
     /// The rows that were set aside, and that no table has taken yet.
@@ -115,6 +118,7 @@ impl Tables {
             mode,
             origin,
             write: WriteSet::default(),
+            buffers: Vec::new(),
             may_differ: false,
             rejected: Spool::default(),
         }
@@ -428,6 +432,7 @@ impl Loader {
             self.write.last_steps.push(Step::Lineage(table.dataset(), self.origin.clone()));
         }
         self.write.tables.push(table);
+        self.buffers.push(std::mem::take(&mut self.appender.buffered));
         Ok(())
     }
 
@@ -457,6 +462,8 @@ impl Loader {
     /// Commits with one more step in the same entry.
     pub(crate) async fn commit(mut self, last: Option<Step>) -> Result<Loaded, Error> {
         self.end_table().await?;
+        let buffers = std::mem::take(&mut self.buffers);
+        let _permit = Box::pin(add_buffered(&mut self.write.tables, buffers)).await?;
         let Self { caller, appender: Appender { tables, .. }, mut write, may_differ, .. } = self;
         let Step::Lineage(dataset, origin) = write.last_steps[0].clone() else {
             unreachable!("the first table has its lineage")

@@ -1,81 +1,112 @@
 //! The parts of an upload to a shared bucket, which become files here instead of log entries.
 //!
-//! Files are written concurrently and staged in order. Their parts stay in memory until then, so that
-//! after any failure the upload can continue through the log.
+//! Files are written concurrently and staged in order. Their parts are kept until then, so that after
+//! any failure the upload can continue through the log.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use alluvium_state_machine::catalog;
-use alluvium_stdx::memory::scaled;
 use alluvium_types::limits::UPLOAD_PARTS_MAX;
 use alluvium_types::{
-    Command, DatasetKey, FileFault, LogIndex, Maintenance, Outcome, PlanFile, Rejection,
+    Command, DatasetKey, FileFault, LogIndex, Maintenance, Outcome, PlanFile, Rejection, Stage,
+    StageContent,
 };
+use arrow::array::{ArrayRef, AsArray as _, BinaryArray, RecordBatch, UInt32Array};
+use arrow::buffer::OffsetBuffer;
+use arrow::datatypes::UInt32Type;
 use bytes::Bytes;
-use futures::FutureExt as _;
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use tokio::sync::oneshot;
 
-use super::Upload;
+use super::buffer::Buffer;
+use super::{RENEW, Upload};
 use crate::error::{Error, error_chain};
 use crate::files::by_reference::FileParts;
+use crate::runtime::write_budget::{FILES, WAITING_PARTS};
 
-/// The bytes of parts that all uploads of a process hold. Beyond it they write smaller files.
-const MEMORY_BYTES: usize = 768 * 1024 * 1024;
-/// Those have at least this share of a full file, as a divisor.
-const SMALLEST_SHARE: u64 = 8;
 /// Each failure in a row doubles the parts that go through the log before the next attempt.
 const DOUBLINGS_MAX: u32 = 10;
-static HELD_BYTES: AtomicU64 = AtomicU64::new(0);
 
 /// The files of an upload that are not staged yet.
 #[derive(Default)]
 pub(super) struct Unstaged {
     has_file: bool,
-    filling: Option<Buffer>,
-    writing: VecDeque<(Buffer, oneshot::Receiver<Result<Command, Error>>)>,
+    filling: Option<Parts>,
+    writing: VecDeque<(Parts, oneshot::Receiver<Result<Command, Error>>)>,
 }
 
-/// The parts of one file, counted in [`HELD_BYTES`].
-struct Buffer {
-    parts: FileParts,
-    bytes: u64,
+/// The parts of one file.
+struct Parts {
+    plan: PlanFile,
+    /// A row for each part, with its row count and its body.
+    buffer: Buffer,
 }
 
-impl Drop for Buffer {
-    fn drop(&mut self) {
-        HELD_BYTES.fetch_sub(self.bytes, Ordering::Relaxed);
+/// A body that is read from a [`Buffer`] without a copy.
+struct Body(arrow::buffer::Buffer);
+
+impl AsRef<[u8]> for Body {
+    fn as_ref(&self) -> &[u8] {
+        self.0.as_slice()
     }
 }
 
-impl Unstaged {
-    /// Adds a part. `plan` is that of a file that would begin with it.
-    pub(super) fn push(&mut self, plan: PlanFile, rows: u32, body: Bytes) {
-        let buffer =
-            self.filling.get_or_insert_with(|| Buffer { parts: FileParts::new(plan), bytes: 0 });
-        buffer.bytes += body.len() as u64;
-        HELD_BYTES.fetch_add(body.len() as u64, Ordering::Relaxed);
-        buffer.parts.push(rows, body);
+impl Parts {
+    fn row_of(rows: u32, body: Bytes) -> RecordBatch {
+        let body = BinaryArray::new(OffsetBuffer::from_lengths([body.len()]), body.into(), None);
+        let columns: [(&str, ArrayRef); 2] =
+            [("rows", Arc::new(UInt32Array::from_value(rows, 1))), ("body", Arc::new(body))];
+        RecordBatch::try_from_iter(columns).expect("both columns have one row")
     }
+
+    /// Returns the row count and the body of each.
+    fn read(&self) -> BoxStream<'static, Result<(u32, Bytes), Error>> {
+        let parts = |batch: RecordBatch| {
+            stream::iter(0..batch.num_rows()).map(move |nth| {
+                let bodies = batch.column(1).as_binary::<i32>();
+                let start = usize::try_from(bodies.offsets()[nth]).expect("it is an offset");
+                let body = bodies.values().slice_with_length(start, bodies.value(nth).len());
+                let rows = batch.column(0).as_primitive::<UInt32Type>().value(nth);
+                Ok((rows, Bytes::from_owner(Body(body))))
+            })
+        };
+        self.buffer.read().map_ok(parts).try_flatten().boxed()
+    }
+}
+
+/// Returns how many files one upload writes at a time.
+pub(super) fn files_max() -> usize {
+    static CORES: LazyLock<usize> =
+        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    *CORES
 }
 
 impl Upload {
+    /// Keeps a part for the next file. `plan` is that of a file that would begin with it.
+    pub(super) async fn keep_part(
+        &mut self,
+        plan: PlanFile,
+        rows: u32,
+        body: Bytes,
+    ) -> Result<(), Error> {
+        let filling = &mut self.unstaged.get_or_insert_default().filling;
+        let Parts { plan, buffer } =
+            filling.get_or_insert_with(|| Parts { plan, buffer: Buffer::default() });
+        plan.rows += u64::from(rows);
+        let part = vec![Parts::row_of(rows, body)];
+        buffer.extend(part, &WAITING_PARTS, &self.spill_directory, &self.inventory.leases).await
+    }
+
     /// Starts a file if the parts fill one, and waits while every core has one.
     pub(super) async fn write_if_due(&mut self, file_bytes: u64) -> Result<(), Error> {
-        let Some(Unstaged { filling: Some(buffer), .. }) = &self.unstaged else { return Ok(()) };
-        let lacks_memory = (scaled(MEMORY_BYTES) as u64) < HELD_BYTES.load(Ordering::Relaxed);
-        let is_full = file_bytes <= buffer.bytes
-            || UPLOAD_PARTS_MAX <= self.parts - buffer.parts.plan.first_part;
-        if is_full {
+        let Some(Unstaged { filling: Some(parts), .. }) = &self.unstaged else { return Ok(()) };
+        if file_bytes <= parts.buffer.bytes()
+            || UPLOAD_PARTS_MAX <= self.parts - parts.plan.first_part
+        {
             self.start_file().await?;
-            self.stage_files(std::thread::available_parallelism().map_or(1, usize::from)).await?;
-        } else if lacks_memory {
-            match self.unstaged.as_ref().map_or(0, |it| it.writing.len()) {
-                0 if buffer.bytes < file_bytes / SMALLEST_SHARE => {}
-                0 => self.start_file().await?,
-                writing => self.stage_files(writing - 1).await?,
-            }
+            self.stage_files(files_max() + usize::from(self.is_admitted)).await?;
         }
         self.keep_alive().await
     }
@@ -102,10 +133,10 @@ impl Upload {
     }
 
     async fn start_file(&mut self) -> Result<(), Error> {
-        let Some(buffer) = self.unstaged.as_mut().and_then(|it| it.filling.take()) else {
+        let Some(parts) = self.unstaged.as_mut().and_then(|it| it.filling.take()) else {
             return Ok(());
         };
-        let (plan, parts) = (buffer.parts.plan, buffer.parts.clone());
+        let plan = parts.plan;
         if self.owner.session.is_none() {
             self.begun = Some((plan.dataset, LogIndex::MAX));
         }
@@ -118,23 +149,40 @@ impl Upload {
         };
         self.begun.get_or_insert((plan.dataset, index));
         self.check_erasures(plan.dataset)?;
-        let ((sender, written), inventory) = (oneshot::channel(), Arc::clone(&self.inventory));
-        let write = async move { drop(sender.send(parts.write(&inventory, file).await)) };
+        let ((mut sender, written), inventory) = (oneshot::channel(), Arc::clone(&self.inventory));
+        let (bytes, mut bodies) = (parts.buffer.bytes(), parts.read());
+        let write = async move {
+            let _permit = tokio::select! {
+                biased;
+                () = sender.closed() => return,
+                permit = FILES.take(bytes) => permit,
+            };
+            let written = async move {
+                let mut parts = FileParts::new(plan);
+                while let Some((rows, body)) = bodies.try_next().await? {
+                    parts.push(rows, body);
+                }
+                parts.write(&inventory, file).await
+            };
+            drop(sender.send(written.await));
+        };
         self.tasks.on_writers("write-file", write.boxed());
         let unstaged = self.unstaged.get_or_insert_default();
         unstaged.has_file = true;
-        unstaged.writing.push_back((buffer, written));
+        unstaged.writing.push_back((parts, written));
         Ok(())
     }
 
     /// Stages the oldest files, until at most `left` are being written.
-    async fn stage_files(&mut self, left: usize) -> Result<(), Error> {
+    pub(super) async fn stage_files(&mut self, left: usize) -> Result<(), Error> {
         while let Some(Unstaged { writing, .. }) = &mut self.unstaged
             && left < writing.len()
         {
-            let written =
-                (&mut writing[0].1).await.unwrap_or(Err(Error::TaskFailed { task: "write-file" }));
-            let staged = match written {
+            let Ok(written) = tokio::time::timeout(RENEW, &mut writing[0].1).await else {
+                self.keep_alive().await?;
+                continue;
+            };
+            let staged = match written.unwrap_or(Err(Error::TaskFailed { task: "write-file" })) {
                 Ok(command) => self.send_unless_consumed(command, &[]).await.map(drop),
                 Err(error) => Err(error),
             };
@@ -169,17 +217,20 @@ impl Upload {
 
     async fn continue_in_log(&mut self) -> Result<(), Error> {
         let Some(Unstaged { filling, writing, .. }) = self.unstaged.take() else { return Ok(()) };
-        let mut buffers = Vec::from_iter(writing.into_iter().map(|(buffer, _)| (buffer, 0)));
-        buffers.extend(filling.map(|buffer| (buffer, u64::MAX)));
-        for (buffer, file_bytes) in buffers {
-            let dataset = buffer.parts.plan.dataset;
+        let mut files = Vec::from_iter(writing.into_iter().map(|(parts, _)| (parts, 0)));
+        files.extend(filling.map(|parts| (parts, u64::MAX)));
+        for (parts, file_bytes) in files {
+            let PlanFile { dataset, upload, schema_version, first_part: mut part, .. } = parts.plan;
             self.check_erasures(dataset)?;
-            for (stage, body) in Vec::from_iter(buffer.parts.stages()) {
+            let mut bodies = parts.read();
+            while let Some((rows, body)) = bodies.try_next().await? {
                 self.proposer
                     .backpressure()
                     .await_backlog(|| self.inventory.jobs.has_failures())
                     .await?;
-                self.send_part(stage, body).await?;
+                let content = StageContent::Rows { schema_version, rows };
+                self.send_part(Stage { dataset, upload, part, content }, &body).await?;
+                part += 1;
                 self.seal_in_log(dataset, u64::MAX).await?;
             }
             self.seal_in_log(dataset, file_bytes).await?;
