@@ -2,7 +2,7 @@
 //!
 //! Every field is set, because a client cannot tell an omitted field from zero.
 
-use alluvium_engine::health::{Alarm, Health, Notice};
+use alluvium_engine::health::{Alarm, Health, Incident, Notice};
 use alluvium_engine::{
     BucketInfo, CompactReport, Copies, DatasetInfo, Executed, LogRecord, Member, Registered,
     SealReport, Status, UserInfo, VerifyReport, Written,
@@ -148,16 +148,26 @@ pub fn status(answer: Status) -> v1::StatusResponse {
     }
 }
 
+fn alarm(Alarm { kind, object, message, command, blocks_readiness, .. }: Alarm) -> v1::Alarm {
+    v1::Alarm { kind: kind.name().to_owned(), object, message, command, blocks_readiness }
+}
+
+pub(crate) fn incident(incident: Incident) -> v1::Incident {
+    let Incident { kind, summary, members, age, started_at_ms, command, alarms, .. } = incident;
+    v1::Incident {
+        kind: kind.name().to_owned(),
+        summary,
+        members,
+        age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
+        started_at_ms,
+        command,
+        alarms: alarms.into_iter().map(alarm).collect(),
+    }
+}
+
 /// Makes the complete status message.
 #[must_use]
 pub fn status_with_health(answer: Status, health: Health) -> v1::StatusResponse {
-    let alarm = |Alarm { kind, object, message, command, blocks_readiness, .. }| v1::Alarm {
-        kind: kind.name().to_owned(),
-        object,
-        message,
-        command,
-        blocks_readiness,
-    };
     let notice = |Notice { object, message, command, .. }| v1::Notice { object, message, command };
     let health = v1::Health {
         verdict: health.verdict,

@@ -4,6 +4,8 @@ use std::fmt;
 
 use alluvium_types::LogIndex;
 
+use super::incidents::{Cause, cause_of, member_in};
+
 /// The class of problem that an [`Alarm`] reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -91,12 +93,16 @@ pub struct Alarm {
     pub kind: AlarmKind,
     /// What it affects, such as `node 3` or `table flights`.
     pub object: String,
-    /// What is wrong.
+    /// What is wrong. An error text follows after the first colon.
     pub message: String,
     /// The shell command to run next.
     pub command: String,
     /// Whether this node reports itself as not ready because of it.
     pub blocks_readiness: bool,
+    /// By default its kind and object.
+    pub(super) cause: Cause,
+    /// The member that it affects, unless that is the whole cluster.
+    pub(super) member: Option<u64>,
 }
 
 impl Alarm {
@@ -107,7 +113,17 @@ impl Alarm {
         command: impl Into<String>,
     ) -> Self {
         let (object, message, command) = (object.into(), message.into(), command.into());
-        Self { kind, object, message, command, blocks_readiness: false }
+        let (cause, member) = (cause_of(kind, &object), member_in(&object));
+        Self { kind, object, message, command, blocks_readiness: false, cause, member }
+    }
+
+    /// Attributes it to a cause that other alarms may share, if one is known.
+    pub(super) fn caused_by(self, cause: Option<Cause>) -> Self {
+        Self { cause: cause.unwrap_or(self.cause), ..self }
+    }
+
+    pub(super) fn on_member(self, node: u64) -> Self {
+        Self { member: Some(node), ..self }
     }
 
     pub(super) fn blocking(self) -> Self {

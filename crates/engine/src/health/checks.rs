@@ -105,16 +105,18 @@ impl HealthChecker {
         // It stays in service for reads as long as it has its directory and applies the log.
         let blocks_readiness = matches!(writable, Err(Error::Unmeasured { .. }))
             || self.cx.raft.waits_for_room().is_some();
-        let (message, command) = match writable {
+        let (message, command, cause) = match writable {
             // Reported as `task_failed`.
             Err(_) if self.cx.lifecycle.failed_task().is_some() => return None,
             Err(error) => {
-                let summary = match error.kind() == ErrorKind::StorageFull {
+                let is_full = error.kind() == ErrorKind::StorageFull;
+                let summary = match is_full {
                     true if is_forwarding => "it cannot lead because the disk is full",
                     true => "writes are refused because the disk is full",
                     false => "writes are refused",
                 };
-                (self.detailed(summary, &error_chain(&error)), self.disk_command())
+                let cause = self.disk_cause().filter(|_| is_full);
+                (self.detailed(summary, &error_chain(&error)), self.disk_command(), cause)
             }
             Ok(())
                 if self
@@ -124,12 +126,14 @@ impl HealthChecker {
             {
                 let log = mebibytes(self.proposer.backpressure().log_bytes());
                 let message = format!("writes are refused because the log ({log}) does not shrink");
-                (message, LIST_JOBS.to_owned())
+                let failures = self.inventory.jobs.failures();
+                let cause = failures.iter().find_map(|(_, it)| self.bucket_behind(&it.reason));
+                (message, LIST_JOBS.to_owned(), cause)
             }
             Ok(()) => return None,
         };
         let alarm = Alarm::new(AlarmKind::WritesRefused, self.node_object(), message, command);
-        Some(Alarm { blocks_readiness, ..alarm })
+        Some(Alarm { blocks_readiness, ..alarm.caused_by(cause) })
     }
 
     /// Warns when the log could not grow to its limit, or little space is left above the reserve.
@@ -151,7 +155,10 @@ impl HealthChecker {
 
     pub(super) fn job_alarms(&self) -> Vec<Alarm> {
         let failing = |object: String, summary: &str, detail: &str, command: String| {
+            let disk = || self.disk_cause().filter(|_| command == self.disk_command());
+            let cause = self.bucket_behind(detail).or_else(disk);
             Alarm::new(AlarmKind::JobFailing, object, self.detailed(summary, detail), command)
+                .caused_by(cause)
         };
         let mut alarms = Vec::new();
         for job in self.runner.reports() {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alluvium_state_machine::catalog;
 use alluvium_types::bucket_of;
 
+use super::incidents::cause_of;
 use super::report::Report;
 use super::{Alarm, AlarmKind, HealthChecker};
 use crate::health::members::CLUSTER_STATUS;
@@ -16,9 +17,9 @@ impl HealthChecker {
     pub(super) fn unreachable_leader_alarm(&self) -> Option<Alarm> {
         let leader = self.membership.unreachable_leader()?;
         let message = format!("it hears the leader, node {leader}, but cannot connect to it");
-        Some(
-            Alarm::new(AlarmKind::NoQuorum, self.node_object(), message, CLUSTER_STATUS).blocking(),
-        )
+        let alarm = Alarm::new(AlarmKind::NoQuorum, self.node_object(), message, CLUSTER_STATUS);
+        let cause = cause_of(AlarmKind::NoQuorum, &format!("leader {leader}"));
+        Some(Alarm { cause, ..alarm.blocking() })
     }
 
     /// Transfers leadership if a majority of the voters cannot connect to this node.

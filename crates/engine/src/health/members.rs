@@ -92,8 +92,12 @@ impl PeerStatus {
 }
 
 impl HealthChecker {
-    /// Polls the other members for as long as it is awaited.
+    /// Polls the other members and this node's alarms for as long as it is awaited.
     pub(crate) async fn poll_members(&self) {
+        tokio::join!(self.poll_peers(), self.track_incidents());
+    }
+
+    async fn poll_peers(&self) {
         let Some(peers) = &self.cx.peers else { return };
         loop {
             // Other members transfer leadership only to one that does not report this.

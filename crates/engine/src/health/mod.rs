@@ -24,6 +24,7 @@ mod alarm;
 mod checks;
 mod clock;
 mod consumers;
+mod incidents;
 mod isolation;
 pub(crate) mod members;
 pub(crate) mod probes;
@@ -31,6 +32,7 @@ mod report;
 mod resources;
 
 pub use alarm::{Alarm, AlarmKind, Health, Notice};
+pub use incidents::Incident;
 pub use members::{MemberState, MemberStatus};
 pub use resources::Resources;
 
@@ -61,7 +63,7 @@ impl HealthChecker {
     pub(crate) fn raised_here(&self) -> Vec<Alarm> {
         [
             self.membership_alarms(),
-            self.local_alarms(),
+            self.local_alarms().into_iter().map(|it| it.on_member(self.cx.node_id())).collect(),
             self.connector_alarms(),
             self.consumer_alarms(),
             self.peer_alarms(),

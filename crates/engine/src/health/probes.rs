@@ -13,6 +13,7 @@ use futures::future::join_all;
 use tokio::sync::watch;
 use x509_parser::pem::Pem;
 
+use super::incidents::{Starts, bucket_cause};
 use super::report::Reachability;
 use super::{Alarm, AlarmKind, HealthChecker};
 use crate::backup::{self, Schedule};
@@ -39,6 +40,7 @@ pub(crate) struct Probes {
     /// Why the disk cache could not be set up.
     pub(crate) cache_failure: watch::Sender<Option<String>>,
     pub(super) resources: Mutex<Option<Measurement>>,
+    pub(super) starts: Starts,
     found: watch::Sender<Found>,
 }
 
@@ -197,7 +199,7 @@ impl HealthChecker {
             let message = self.detailed("it cannot be reached", error);
             let alarm = Alarm::new(AlarmKind::BucketUnreachable, object, message, LIST_BUCKETS);
             let blocks_readiness = found.isolated_from.get(name) == Some(&true);
-            alarms.push(Alarm { blocks_readiness, ..alarm });
+            alarms.push(Alarm { blocks_readiness, cause: bucket_cause(name), ..alarm });
         }
         if let Some(age) = found.overdue {
             let message = format!("no backup has been made for {}", roughly(age.as_secs()));

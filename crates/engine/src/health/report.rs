@@ -2,11 +2,12 @@
 //!
 //! It is JSON and never stored. Members of other versions read it, so fields are only added.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_peer::MemberReport;
 use serde::{Deserialize, Serialize};
 
+use super::incidents::{Cause, cause_of};
 use super::{Alarm, AlarmKind, HealthChecker, Resources};
 use crate::privileges::Identity;
 
@@ -23,6 +24,8 @@ pub(super) struct Report {
     /// The leader whose heartbeats arrive, but to which no connection succeeds.
     pub(super) unreachable_leader: Option<u64>,
     pub(super) buckets: Reachability,
+    /// How long ago the causes of the cluster's alarms began, as far as the member knows.
+    pub(super) ages_ms: BTreeMap<Cause, u64>,
 }
 
 /// The result of a member's last probe of its buckets, by name.
@@ -39,6 +42,8 @@ struct Relayed {
     object: String,
     message: String,
     command: String,
+    /// Older members send none.
+    cause: Option<Cause>,
 }
 
 impl Report {
@@ -57,6 +62,7 @@ impl HealthChecker {
             resources: self.resources(),
             unreachable_leader: self.membership.unreachable_leader(),
             buckets: self.probes.reachability(),
+            ages_ms: self.ages_ms(),
         };
         self.membership
             .health
@@ -70,11 +76,12 @@ impl HealthChecker {
             .flat_map(|kind| alarms.iter().filter(|it| it.kind == *kind).take(ALARMS_MAX));
         first
             .cloned()
-            .map(|Alarm { kind, object, message, command, .. }| Relayed {
+            .map(|Alarm { kind, object, message, command, cause, .. }| Relayed {
                 kind: kind.name().to_owned(),
                 object,
                 message,
                 command,
+                cause: Some(cause),
             })
             .collect()
     }
@@ -93,7 +100,7 @@ impl HealthChecker {
                     self.command_at(node, "alluvium status"),
                 ));
             }
-            for Relayed { kind, mut object, message, mut command } in
+            for Relayed { kind, mut object, message, mut command, cause } in
                 if self.may_see_details() { detailed } else { redacted }
             {
                 // A newer member may have more kinds.
@@ -102,13 +109,17 @@ impl HealthChecker {
                     .copied()
                     .find(|it| it.name() == kind)
                     .unwrap_or(AlarmKind::JobFailing);
+                let cause = cause.unwrap_or_else(|| cause_of(kind, &object));
                 if object != origin {
                     object = format!("{object} on {origin}");
                 }
                 if command.starts_with("alluvium ") && !command.contains(" --") {
                     command = self.command_at(node, &command);
                 }
-                alarms.push(Alarm::new(kind, object, message, command));
+                alarms.push(Alarm {
+                    cause,
+                    ..Alarm::new(kind, object, message, command).on_member(node)
+                });
             }
         }
         alarms

@@ -7,7 +7,7 @@ use alluvium_types::Role;
 
 use crate::api::{DetailedVerifyReport, Status, VerifyReport};
 use crate::error::Error;
-use crate::health::{Alarm, Health, HealthChecker};
+use crate::health::{Alarm, Health, HealthChecker, Incident};
 use crate::node::Node;
 
 impl Node {
@@ -54,6 +54,12 @@ impl Node {
     #[must_use]
     pub fn alarms(&self) -> Vec<Alarm> {
         self.health_checker().alarms()
+    }
+
+    /// Returns the same alarms grouped by their cause, each with its members and its start.
+    #[must_use]
+    pub fn incidents(&self) -> Vec<Incident> {
+        self.health_checker().incidents()
     }
 
     /// Returns the verdict with the alarms and notices behind it.

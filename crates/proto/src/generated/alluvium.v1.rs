@@ -6634,6 +6634,34 @@ pub struct LiveStatus {
     /// The samples taken since the previous message; in the first, those of the last 15 minutes.
     #[prost(message, repeated, tag = "9")]
     pub samples: ::prost::alloc::vec::Vec<Sample>,
+    /// The alarms of the status, grouped by their cause, the most severe first.
+    #[prost(message, repeated, tag = "10")]
+    pub incidents: ::prost::alloc::vec::Vec<Incident>,
+}
+/// One cause of alarms.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Incident {
+    /// The kind of the alarm that reports the cause itself.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// One sentence, without error texts.
+    #[prost(string, tag = "2")]
+    pub summary: ::prost::alloc::string::String,
+    /// The members that it affects; none if it concerns the whole cluster.
+    #[prost(uint64, repeated, tag = "3")]
+    pub members: ::prost::alloc::vec::Vec<u64>,
+    /// How long ago the first member noticed it.
+    #[prost(uint64, tag = "4")]
+    pub age_ms: u64,
+    /// The Unix time of that, by this node's clock.
+    #[prost(uint64, tag = "5")]
+    pub started_at_ms: u64,
+    /// The shell command to run next.
+    #[prost(string, tag = "6")]
+    pub command: ::prost::alloc::string::String,
+    /// Its alarms, with their error texts.
+    #[prost(message, repeated, tag = "7")]
+    pub alarms: ::prost::alloc::vec::Vec<Alarm>,
 }
 /// What a member reports about itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

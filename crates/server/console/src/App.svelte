@@ -43,7 +43,7 @@
   let main = $state<HTMLElement>();
   const screen = $derived(SCREENS.find((it) => it.path === route.screen));
   const status = $derived(live.current?.status);
-  const alarms = $derived(status?.health?.alarms.length ?? 0);
+  const alarms = $derived(live.current?.incidents.length ?? 0);
 
   onMount(() => live.start());
 

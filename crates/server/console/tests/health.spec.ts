@@ -55,17 +55,49 @@ test("members show their resources and lag, or that they are unknown", async ({ 
   await expect(ui.panel("Members")).not.toContainText("leader");
 });
 
-test("the data is not called safe while a bucket is down", async ({ cluster, ui }) => {
+test("a bucket that is down is one alarm, and the data is not called safe", async ({ cluster, ui }) => {
   await cluster.start(3);
   const path = join(cluster.directory, "lake");
   mkdirSync(path);
   await cluster.run(1, "bucket", "add", "lake", `file://${path}`);
+  await cluster.write("CREATE TABLE t (n bigint) WITH (bucket = 'lake', seal_rows = 1)");
+  await cluster.write("INSERT INTO t VALUES (1)");
+  await cluster.run(1, "seal", "t");
   await ui.open(2);
   await expect(ui.panel("Summary")).toContainText("Your data is safe");
+  const before = Date.now();
   renameSync(path, `${path}.away`);
   writeFileSync(path, "");
+  await cluster.write("INSERT INTO t VALUES (2)");
   await expect(ui.panel("Summary")).toContainText("A bucket is unreachable", { timeout: 90_000 });
+
+  const alarm = ui.panel("Alarms and notices").getByRole("listitem");
+  const reports = alarm.locator("details p");
+  await expect(reports.filter({ hasText: "it cannot be reached" })).toHaveCount(3);
+  await expect(reports.filter({ hasText: "cannot be written" }).first()).toBeAttached();
+  await expect(alarm).toHaveCount(1);
+  await expect(ui.page.getByRole("navigation").locator(".badge")).toHaveText("1 alarms");
+  const shown = await alarm.innerText();
+  expect(shown).toContain("Bucket lake cannot be reached, so background jobs fail.");
+  expect(shown).toContain("Next step: alluvium bucket list");
+  expect(shown).not.toContain(path);
+  const start = async (): Promise<number> => Date.parse(`${/Nodes 1, 2 and 3, since (.+) UTC/.exec(await alarm.innerText())?.[1]}Z`);
+  const first = await start();
+  expect(first).toBeGreaterThan(before - 1000);
   await ui.inspect("bucket-down");
+  await alarm.getByText("Details").click();
+  await expect(reports.filter({ hasText: path }).first()).toBeVisible();
+
+  // Another cause is another alarm.
+  await cluster.kill(3);
+  await expect(alarm.locator("> p > b")).toHaveText([/^Bucket lake cannot be reached/, /^Node 3 has not responded/]);
+
+  // A member that starts later learns the start from the others.
+  await cluster.serve(3);
+  await ui.open(3);
+  await expect(alarm).toHaveCount(1);
+  await expect(async () => expect(Math.abs((await start()) - first)).toBeLessThan(4000)).toPass({ timeout: 60_000 });
+  await ui.open(2);
   rmSync(path);
   renameSync(`${path}.away`, path);
   await expect(ui.panel("Summary")).toContainText("Your data is safe", { timeout: 90_000 });

@@ -36,6 +36,7 @@ impl Calls {
             query_count: queries.len() as u64,
             queries: queries.into_iter().take(QUERIES_LISTED_MAX).map(query).collect(),
             samples: Vec::new(),
+            incidents: self.node.incidents().into_iter().map(replies::incident).collect(),
         })
     }
 

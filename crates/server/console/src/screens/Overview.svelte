@@ -2,6 +2,7 @@
 <script lang="ts">
   import Chart from "../components/Chart.svelte";
   import Facts from "../components/Facts.svelte";
+  import Incident from "../components/Incident.svelte";
   import Members from "../components/Members.svelte";
   import Panel from "../components/Panel.svelte";
   import Resources from "../components/Resources.svelte";
@@ -21,7 +22,7 @@
 {#if live.current?.status}
   {const status = $derived(live.current.status)}
   {const { tone, text } = $derived(safety(live.current))}
-  {const alarms = $derived(status.health?.alarms ?? [])}
+  {const incidents = $derived(live.current.incidents)}
   {const notices = $derived(status.health?.notices ?? [])}
   <section class="verdict {live.failure ? 'plain' : tone}" aria-label="Summary">
     <p aria-live="polite">{live.failure ? "The current state is unknown: this node does not respond." : text}</p>
@@ -36,15 +37,11 @@
     />
   </section>
 
-  {#if alarms.length + notices.length > 0}
+  {#if incidents.length + notices.length > 0}
     <Panel title="Alarms and notices">
       <ul class="alarms">
-        {#each alarms as alarm, at (at)}
-          <li>
-            <span class="badge {alarm.blocksReadiness ? 'bad' : 'warn'}">{alarm.kind}</span>
-            <p><b>{sentence(alarm.object)}:</b> {alarm.message}</p>
-            <p class="next">Next step: <code>{alarm.command}</code></p>
-          </li>
+        {#each incidents as incident, at (at)}
+          <Incident {incident} />
         {/each}
         {#each notices as notice, at (at)}
           <li>
@@ -58,7 +55,7 @@
   {/if}
 
   <Panel title="Members">
-    {#snippet controls()}{#if alarms.length === 0 && !live.failure}<span class="muted">No alarms</span>{/if}{/snippet}
+    {#snippet controls()}{#if incidents.length === 0 && !live.failure}<span class="muted">No alarms</span>{/if}{/snippet}
     <Members members={memberViews(live.current)} />
   </Panel>
 
