@@ -29,6 +29,9 @@ use crate::schema::{canonical_schema, check_supported};
 use crate::stats::{ColumnStats, StatsCollector};
 use crate::vector;
 
+/// The capacity that is reserved for the footer, as a divisor of the size of a row group.
+const FOOTER_SHARE: u64 = 16;
+
 /// Turns the rows of one data file into bytes. The seam for other formats.
 pub trait TableWriter: Send {
     /// Takes rows; where batches begin and end leaves no trace.
@@ -161,7 +164,7 @@ impl ParquetTableWriter {
         if 0 < self.output.held_rows {
             self.output.start()?;
             let rest = self.output.take(self.output.held_rows);
-            self.output.encode(&rest)?;
+            self.output.encode(rest)?;
         }
         Ok(())
     }
@@ -180,7 +183,7 @@ impl Output {
         while row_group <= self.held_rows {
             self.start()?;
             let full = self.take(row_group);
-            self.encode(&full)?;
+            self.encode(full)?;
         }
         Ok(())
     }
@@ -229,7 +232,7 @@ impl Output {
     }
 
     /// Encodes one row group, its columns side by side.
-    fn encode(&mut self, chunks: &[RecordBatch]) -> Result<()> {
+    fn encode(&mut self, chunks: Vec<RecordBatch>) -> Result<()> {
         let encoder = self.encoder.as_mut().expect("started before");
         let properties = encoder.file.properties();
         let columns =
@@ -237,8 +240,16 @@ impl Output {
         let encoded =
             spawn::side_by_side("encode", spawn::workers(), columns, |(column, stats)| {
                 chunks.iter().for_each(|chunk| stats.observe(chunk.column(column.0)));
-                encode_column(chunks, column, properties)
+                encode_column(&chunks, column, properties)
             });
+        // Otherwise the rows, their pages and two sizes of the file are in memory at once.
+        drop(chunks);
+        let bytes: u64 =
+            encoded.iter().flatten().flatten().map(|it| it.close().bytes_written).sum();
+        encoder
+            .file
+            .inner_mut()
+            .reserve(usize::try_from(bytes + bytes / FOOTER_SHARE).unwrap_or(0));
         let mut group = encoder.file.next_row_group().map_err(Error::Encode)?;
         for column in encoded {
             for leaf in column.map_err(Error::Encode)? {
