@@ -123,6 +123,19 @@ def test_a_confirmed_clock_is_trusted_in_both_directions(serve, clock):
     assert skewed(node) == set()
 
 
+def test_short_runs_delete_by_the_time_of_an_earlier_run(serve, clock):
+    node = serve(prefix=clock.prefix)
+    create_events(node)
+    for days in (40, 40.5):
+        clock.set(int(days * DAY))
+        restart(node)
+        node.sql("ALTER TABLE events RESET TTL")
+        assert ids_after_ttl(node) == [(1,)]
+    clock.set(42 * DAY)
+    restart(node)
+    wait_for(lambda: node.rows("SELECT id FROM events"), [])
+
+
 def test_retention_keeps_history_across_a_jump(serve, clock):
     node = serve(prefix=clock.prefix)
     node.sql("CREATE TABLE t (id int)")
@@ -147,6 +160,8 @@ def test_backups_go_on_and_restore_the_right_time_after_one_from_the_future(serv
     node.sql("INSERT INTO t VALUES (1)")
     during = now()
     node.cli("backup", "create", place)
+    prune = [node.binary, "backup", "prune", place, "--keep", "1h"]
+    assert "future" in subprocess.run(prune, capture_output=True, text=True, check=False).stderr
     clock.set(0)
     node.flags += ["--backup-to", place, "--backup-every", "2s"]
     restart(node)
