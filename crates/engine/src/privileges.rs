@@ -62,6 +62,7 @@ impl Identity {
             Maintenance::SealUpload { dataset, .. }
             | Maintenance::AbortUpload { dataset, .. }
             | Maintenance::Hold { dataset, .. } => self.check_writer(*dataset),
+            Maintenance::Fenced(fenced) => self.check_permitted(&fenced.command),
             Maintenance::PlanFile(plan) => self.check_writer(plan.dataset),
             Maintenance::StageFile { written, .. } => self.check_writer(written.attest.dataset),
             // The query has checked the role on the sequence.
@@ -122,7 +123,6 @@ impl Identity {
             | Command::Erasure(_)
             | Command::Bucket(_) => self.check_role(Role::Admin),
             Command::Keyed(keyed) => self.check_permitted(&keyed.write.command()),
-            Command::Fenced(fenced) => self.check_permitted(&fenced.command),
             Command::Blob(_) => self.check_role(Role::Writer),
             Command::Maintenance(command) => self.check_maintenance(command),
             Command::Keep(keep) => match keep.change {

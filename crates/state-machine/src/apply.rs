@@ -198,7 +198,7 @@ pub fn apply(view: &dyn View, entry: &EntryRef<'_>) -> Result<Applied, ViewError
             draft.put_small(Table::RecordedSince, Key::requests_since(), &index);
         }
     }
-    let Command::Fenced(Fenced { holder, command }) = &entry.envelope.command else {
+    let Some(Fenced { holder, command }) = entry.envelope.command.fence() else {
         return admit(draft, entry, None);
     };
     let (actor, command) = (entry.envelope.actor.clone(), Command::clone(command));
@@ -330,7 +330,6 @@ fn dispatch(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, Stop
         Command::Keyed(command) => keyed::apply(draft, command, entry),
         Command::Catalog(change) => catalog_change::apply(draft, change),
         Command::Erasure(change) => erasure::apply(draft, change, entry.body),
-        Command::Fenced(_) => Err(draft.illegal("a fenced command is fenced again")),
     }
 }
 
@@ -343,7 +342,6 @@ fn check_expected(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<(), Stop> {
         Command::OpenSession(_)
         | Command::OpenSessionOf(_)
         | Command::Checkpoint(_)
-        | Command::Fenced(_)
         | Command::Transaction(_)
         | Command::Keyed(KeyedWrite { write: RowWrite::Transaction(_), .. }) => return Ok(()),
         Command::Register(command)

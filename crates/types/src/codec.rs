@@ -323,7 +323,6 @@ fn version_of_parts(command: &Command) -> u16 {
         | Command::Bucket(BucketChange::Rescue { .. }) => 7,
         Command::Bucket(BucketChange::Put { .. } | BucketChange::Drop { .. }) => 6,
         Command::Checkpoint(_) => 2,
-        Command::Fenced(_) => DEPENDENCY_FORMAT,
         Command::Catalog(change) => version_of_catalog(change),
         Command::Erasure(change) => change.format(),
         Command::Keep(Keep { change: KeepChange::Detach, .. }) => CLONE_FORMAT,
@@ -359,6 +358,7 @@ fn version_of_maintenance(change: &Maintenance) -> u16 {
         Maintenance::SweepHeads
         | Maintenance::ExpireLeases(_)
         | Maintenance::RewindClock(_)
+        | Maintenance::Fenced(_)
         | Maintenance::EnforceRetentionAt { .. } => DEPENDENCY_FORMAT,
     }
 }

@@ -109,8 +109,6 @@ pub enum Command {
     Catalog(crate::CatalogChange),
     /// Erases rows from all history.
     Erasure(crate::ErasureChange),
-    /// Runs a command if its connection still has its advisory locks.
-    Fenced(Fenced),
 }
 
 impl Command {
@@ -140,10 +138,10 @@ impl Command {
             Self::Keep(_) => CommandKind::Keep,
             Self::Blob(_) => CommandKind::Blob,
             Self::Erasure(change) if change.is_begin() => CommandKind::Tombstone,
+            Self::Maintenance(Maintenance::Fenced(fenced)) => fenced.command.kind(),
             Self::Maintenance(_) | Self::Erasure(_) => CommandKind::Maintenance,
             Self::Keyed(keyed) => keyed.write.command().kind(),
             Self::Catalog(change) => change.kind(),
-            Self::Fenced(fenced) => fenced.command.kind(),
         }
     }
 
@@ -181,7 +179,6 @@ impl Command {
             Self::Keyed(keyed) => keyed.write.command().dataset(),
             Self::Catalog(change) => change.dataset(),
             Self::Erasure(change) => change.dataset(),
-            Self::Fenced(fenced) => fenced.command.dataset(),
         }
     }
 

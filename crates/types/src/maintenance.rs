@@ -134,6 +134,9 @@ pub enum Maintenance {
         /// The latest time that the leader trusts.
         trusted_ms: u64,
     },
+    /// Any other command, with a condition. It is here because [`crate::Command`] cannot grow
+    /// (ADR 0064).
+    Fenced(crate::Fenced),
 }
 
 /// The arguments of [`Maintenance::RewindClock`]. One entry corrects a bounded number of recorded
@@ -218,6 +221,7 @@ impl Maintenance {
             | Self::CreateTag { .. }
             | Self::Reserve { table: Reservation::New { .. }, .. }
             | Self::DropTag { .. } => None,
+            Self::Fenced(fenced) => fenced.command.dataset(),
             Self::StageFile { written, .. } => Some(written.attest.dataset),
             Self::SealUpload { dataset, .. }
             | Self::PlanFile(PlanFile { dataset, .. })

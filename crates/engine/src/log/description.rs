@@ -166,7 +166,6 @@ fn detail(command: &Command, name_of: TableNames<'_>) -> String {
                 shares => format!("{write}; combines {} of sessions", counted(shares, "write")),
             }
         }
-        Command::Fenced(fenced) => detail(&fenced.command, name_of),
         Command::Append(append) => source_detail(append.source),
         Command::Upsert(upsert) => source_detail(upsert.source),
         Command::Tombstone(tombstone) => match (&tombstone.predicate, tombstone.source) {
@@ -204,7 +203,7 @@ fn detail(command: &Command, name_of: TableNames<'_>) -> String {
         Command::Catalog(change) => catalog_change(change, name_of),
         Command::Erasure(change) => erasure_change(change),
         Command::Keep(keep) => placement(&keep.change),
-        Command::Maintenance(command) => maintenance(command),
+        Command::Maintenance(command) => maintenance(command, name_of),
         Command::Blob(BlobChange { bucket, name, blob }) => match blob {
             Some(blob) => {
                 format!("{name:?} in bucket {bucket}: {}", counted(blob.len_bytes, "byte"))
@@ -252,7 +251,7 @@ fn listed(settings: &[PolicySetting]) -> String {
     settings.iter().map(text).collect::<Vec<_>>().join(", ")
 }
 
-fn maintenance(command: &Maintenance) -> String {
+fn maintenance(command: &Maintenance, name_of: TableNames<'_>) -> String {
     match command {
         Maintenance::RaiseFormat { format } => format!("cluster format {format}"),
         Maintenance::SealUpload { upload, .. } => format!("seal upload {upload}"),
@@ -273,6 +272,7 @@ fn maintenance(command: &Maintenance) -> String {
         }
         Maintenance::Hold { upload, .. } => format!("hold for upload {upload}"),
         Maintenance::SetPolicy { settings, .. } => format!("set {}", listed(settings)),
+        Maintenance::Fenced(fenced) => detail(&fenced.command, name_of),
         Maintenance::ExpireLeases(all) => format!("expire {}", counted(all.len() as u64, "lease")),
         Maintenance::RewindClock(it) => {
             format!("rewind log time by {} ms", it.from_ms.saturating_sub(it.to_ms))

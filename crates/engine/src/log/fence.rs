@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use alluvium_types::codec::DEPENDENCY_FORMAT;
-use alluvium_types::{Command, Fenced, Maintenance};
+use alluvium_types::{Command, Maintenance};
 
 use crate::error::Error;
 use crate::log::proposer::Proposer;
@@ -51,7 +51,7 @@ impl Proposer {
         );
         Ok(match is_exempt || self.usable_format()? < DEPENDENCY_FORMAT {
             true => command,
-            false => Command::Fenced(Fenced { holder, command: Box::new(command) }),
+            false => command.fenced_by(holder),
         })
     }
 }

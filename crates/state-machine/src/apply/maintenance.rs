@@ -32,6 +32,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Maintenance) -> Result<Outc
         Maintenance::Allocate(asked) => super::sequences::allocate(draft, asked),
         Maintenance::SweepHeads => super::streams::sweep(draft),
         Maintenance::Lock(locks) => super::locks::advisory(draft, locks),
+        Maintenance::Fenced(_) => Err(draft.illegal("a fenced command is fenced again")),
         Maintenance::ExpireLeases(leases) => super::locks::expire(draft, leases),
         Maintenance::RewindClock(command) => super::rewind::apply(draft, *command),
         Maintenance::SetPolicy { dataset, settings } => set_policy(draft, *dataset, settings),

@@ -1,7 +1,7 @@
 //! Random fences, expiries of leases and rewinds of log time.
 
 use alluvium_types::codec::DEPENDENCY_FORMAT;
-use alluvium_types::{Command, Fenced, Maintenance, RewindClock};
+use alluvium_types::{Command, Maintenance, RewindClock};
 
 use super::Workload;
 use crate::{View, ViewError, catalog};
@@ -12,7 +12,7 @@ impl Workload {
         if self.format < DEPENDENCY_FORMAT || !self.prng.one_in(40) {
             return command;
         }
-        Command::Fenced(Fenced { holder: self.prng.below(3).into(), command: Box::new(command) })
+        command.fenced_by(self.prng.below(3).into())
     }
 
     /// Sometimes returns a command that expires leases or rewinds log time.

@@ -5,6 +5,7 @@ use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 
 use super::Command;
+use crate::Maintenance;
 use crate::codec::LEVEL_BYTES;
 
 /// A command of a connection that has advisory locks. It needs entry format 15.
@@ -23,7 +24,7 @@ impl<Context> Decode<Context> for Fenced {
         decoder.claim_bytes_read(CLAIM_BYTES)?;
         let fenced = Self { holder: Decode::decode(decoder)?, command: Decode::decode(decoder)? };
         decoder.unclaim_bytes_read(CLAIM_BYTES);
-        match matches!(*fenced.command, Command::Fenced(_)) {
+        match fenced.command.fence().is_some() {
             true => Err(DecodeError::Other("a fenced command is fenced again")),
             false => Ok(fenced),
         }
@@ -33,10 +34,22 @@ impl<Context> Decode<Context> for Fenced {
 bincode::impl_borrow_decode!(Fenced);
 
 impl Command {
+    /// Returns this command with the fence of a holder of advisory locks.
+    #[must_use]
+    pub fn fenced_by(self, holder: u128) -> Self {
+        Self::Maintenance(Maintenance::Fenced(Fenced { holder, command: Box::new(self) }))
+    }
+
+    /// Returns its fence, if it has one.
+    #[must_use]
+    pub fn fence(&self) -> Option<&Fenced> {
+        if let Self::Maintenance(Maintenance::Fenced(fenced)) = self { Some(fenced) } else { None }
+    }
+
     /// Returns the command without its fence.
     #[must_use]
     pub fn unfenced(&self) -> &Self {
-        if let Self::Fenced(fenced) = self { &fenced.command } else { self }
+        self.fence().map_or(self, |fenced| &fenced.command)
     }
 }
 
@@ -47,13 +60,12 @@ mod tests {
 
     #[test]
     fn one_fence_decodes_and_nested_ones_do_not() {
-        let command = Box::new(Command::Checkpoint(Checkpoint::Point));
-        let fenced = Command::Fenced(Fenced { holder: 7, command });
+        let fenced = Command::Checkpoint(Checkpoint::Point).fenced_by(7);
         let bytes = codec::encode(&fenced).expect("it is small");
         assert_eq!(codec::decode::<Command>(&bytes), Ok(fenced));
-        // The variant and the holder.
-        let fence = &bytes[..20];
-        for more in [1, 9_000] {
+        // Two variants and the holder.
+        let fence = &bytes[..24];
+        for more in [1, 8_000] {
             let nested = [fence.repeat(more), bytes.clone()].concat();
             codec::decode::<Command>(&nested).expect_err("it is nested");
         }

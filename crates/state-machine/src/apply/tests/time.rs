@@ -54,9 +54,7 @@ fn a_lease_ends_by_its_serial_number_and_not_by_log_time() {
 #[test]
 fn a_fenced_command_runs_only_while_its_holder_has_a_lease() {
     let mut machine = machine();
-    let create = |name| {
-        Command::Fenced(Fenced { holder: 1, command: Box::new(Command::Register(register(name))) })
-    };
+    let create = |name| Command::Register(register(name)).fenced_by(1);
     lock(&mut machine, 1, 1);
     assert!(matches!(machine.run(create("early")), Outcome::Registered { .. }));
     maintain(&mut machine, Maintenance::ExpireLeases(vec![(1, 1)]));
