@@ -1,5 +1,6 @@
 """Clocks that are wrong: on one member, and on a single node."""
 
+import json
 import subprocess
 import time
 from datetime import UTC, datetime
@@ -126,12 +127,12 @@ def test_a_confirmed_clock_is_trusted_in_both_directions(serve, clock):
 def test_short_runs_delete_by_the_time_of_an_earlier_run(serve, clock):
     node = serve(prefix=clock.prefix)
     create_events(node)
-    for days in (40, 40.5):
+    for days in (40, 42):
         clock.set(int(days * DAY))
         restart(node)
         node.sql("ALTER TABLE events RESET TTL")
         assert ids_after_ttl(node) == [(1,)]
-    clock.set(42 * DAY)
+    clock.set(43 * DAY)
     restart(node)
     wait_for(lambda: node.rows("SELECT id FROM events"), [])
 
@@ -160,8 +161,9 @@ def test_backups_go_on_and_restore_the_right_time_after_one_from_the_future(serv
     node.sql("INSERT INTO t VALUES (1)")
     during = now()
     node.cli("backup", "create", place)
-    prune = [node.binary, "backup", "prune", place, "--keep", "1h"]
-    assert "future" in subprocess.run(prune, capture_output=True, text=True, check=False).stderr
+    prune = [node.binary, "backup", "prune", place, "--keep", "1h", "-o", "json"]
+    node.cli("backup", "create", place)
+    assert json.loads(subprocess.run(prune, capture_output=True, check=True).stdout)["deleted"] == 0
     clock.set(0)
     node.flags += ["--backup-to", place, "--backup-every", "2s"]
     restart(node)
@@ -200,20 +202,62 @@ def test_an_outlier_has_an_alarm_does_not_lead_and_moves_no_time(serve, clock, s
     assert ids_after_ttl(wrong) == [(1,)]
     ((shown,),) = wrong.rows("SELECT extract(epoch FROM now())::bigint")
     ((logged,),) = wrong.rows("SELECT max(proposed_at_ms) / 1000 FROM system.log")
-    assert max(abs(it - time.time()) for it in (shown, logged)) < 60
+    assert max(abs(float(it) - time.time()) for it in (shown, logged)) < 60
     clock.set(0)
     wait_for(lambda: skewed(others[0]), set())
 
 
-def test_a_cluster_rewinds_log_time_after_all_clocks_were_ahead(cluster, clock):
-    nodes = cluster(prefix=clock.prefix)
+def three_with(serve, clock):
+    first = serve(peer=True, prefix=clock.prefix)
+    nodes = [first] + [serve(peer=True, first=first, prefix=clock.prefix) for _ in range(2)]
+    first.await_voters()
+    return nodes
+
+
+def await_offset(nodes, seconds):
+    def offset(node):
+        return float(node.rows("SELECT extract(epoch FROM now())")[0][0]) - time.time()
+
+    wait_for(lambda: all(abs(offset(node) - seconds) < 60 for node in nodes))
+
+
+def test_a_cluster_that_was_ahead_is_rewound_through_any_member(serve, clock):
+    nodes = three_with(serve, clock)
     nodes[0].sql("CREATE TABLE t (id int)")
     clock.set(8 * HOUR)
-    ahead = "SELECT extract(epoch FROM now())::bigint"
-    wait_for(lambda: all(time.time() + HOUR < it.rows(ahead)[0][0] for it in nodes))
+    await_offset(nodes, 8 * HOUR)
     nodes[0].sql("INSERT INTO t VALUES (1)")
     clock.set(0)
-    query = "SELECT id FROM t AS OF TIMESTAMP '{}'"
-    wait_for(lambda: nodes[1].attempt("sql", query.format(now())).returncode, 0)
-    assert nodes[2].rows(query.format(now())) == [(1,)]
+    wait_for(lambda: len(skewed(nodes[0])), 3)
+    await_offset(nodes, 0)
+    nodes[1].sql("ALTER SYSTEM CONFIRM CLOCK")
+    assert nodes[2].rows(f"SELECT id FROM t AS OF TIMESTAMP '{now()}'") == [(1,)]
     wait_for(nodes[0].alarms, set())
+
+
+def test_clocks_that_are_reset_together_cost_no_history(serve, clock):
+    nodes = three_with(serve, clock)
+    nodes[0].sql("CREATE TABLE t (id int)", "CREATE TABLE dropped (id int)", "DROP TABLE dropped")
+    nodes[0].sql("INSERT INTO t VALUES (1)")
+    then = now()
+    nodes[0].sql("DELETE FROM t", "ALTER TABLE t SET (retention = '7 days')")
+    clock.set(-40 * DAY)
+    wait_for(lambda: len(skewed(nodes[0])), 3)
+    await_offset(nodes, -40 * DAY)
+    clock.set(0)
+    wait_for(nodes[0].alarms, set())
+    assert nodes[0].rows("SELECT index FROM system.log WHERE detail LIKE 'rewind%'") == []
+    assert nodes[0].rows(f"SELECT id FROM t AS OF TIMESTAMP '{then}'") == [(1,)]
+
+
+def test_a_member_that_is_behind_dates_no_row_wrongly_while_another_is_down(serve, clock):
+    first = serve(peer=True)
+    wrong, down = serve(peer=True, first=first, prefix=clock.prefix), serve(peer=True, first=first)
+    wrong.await_voters()
+    create_events(wrong)
+    down.kill()
+    clock.set(-40 * DAY)
+    wrong.sql("INSERT INTO events VALUES (3, now())")
+    wait_for(lambda: "node 2" in skewed(first))
+    wrong.sql("INSERT INTO events VALUES (4, now())")
+    assert sorted(ids_after_ttl(first)) == [(1,), (3,), (4,)]

@@ -10,7 +10,7 @@ from support import Server, wait_for
 
 @pytest.fixture
 def original(serve, tmp_path):
-    node = serve("--disk-cache=0", "--answer-cache=0")
+    node = serve("--disk-cache=0", "--answer-cache=0", "--delta-lake=off")
     (tmp_path / "lake").mkdir()
     node.cli("bucket", "add", "lake", (tmp_path / "lake").as_uri())
     node.sql("CREATE TABLE t WITH (bucket = 'lake') AS SELECT 1 AS id")
@@ -19,7 +19,7 @@ def original(serve, tmp_path):
 
 
 def copy_of(node):
-    copy = Server("--disk-cache=0")
+    copy = Server("--disk-cache=0", "--delta-lake=off")
     shutil.copytree(node.data, copy.data, ignore=shutil.ignore_patterns("run"))
     return copy
 
@@ -68,13 +68,15 @@ def test_a_copy_of_a_running_node_is_fenced_at_once(original, stack, tmp_path):
 
 
 def test_a_copy_that_missed_a_file_is_fenced_until_the_epoch_is_deleted(original, stack, tmp_path):
-    copy = running_copy_of(original)
+    copy, epoch = running_copy_of(original), tmp_path / "lake/_alluvium/epoch-1"
+    copied = epoch.read_text()
     original.sql("CREATE TABLE later WITH (bucket = 'lake') AS SELECT 1 AS id")
     original.cli("seal", "later")
+    wait_for(lambda: epoch.read_text() != copied)
     original.kill()
     start_fenced(stack, copy)
     wait_for(copy.alarms, {("bucket_unreachable", "bucket lake")})
-    (tmp_path / "lake/_alluvium/epoch-1").unlink()
+    epoch.unlink()
     copy.sql("INSERT INTO t VALUES (2)")
     copy.cli("seal", "t")
     wait_for(copy.alarms, set())
@@ -113,6 +115,24 @@ def test_the_copy_of_a_member_does_not_start(serve, tmp_path):
     shutil.rmtree(member.data)
     shutil.copytree(tmp_path / "copy", member.data)
     assert "another copy of this data directory" in member.refusal()
+
+
+def test_the_schedule_of_a_copy_leaves_the_backups_alone(serve, stack, tmp_path):
+    place = tmp_path / "backups"
+    flags = ["--backup-to", str(place), "--backup-every=1s", "--backup-keep=2"]
+    original = serve(*flags)
+    original.sql("CREATE TABLE t (id int)")
+    original.kill()
+    copy = copy_of(original)
+    copy.flags += flags
+    original.start()
+    runs = "SELECT runs > 2 FROM system.jobs WHERE name = 'backup'"
+    wait_for(lambda: original.rows(runs), [(True,)])
+    original.kill()
+    before = set(place.rglob("*.json"))
+    start_fenced(stack, copy)
+    wait_for(lambda: "another copy" in str(copy.cli("status")["alarms"]))
+    assert set(place.rglob("*.json")) == before != set()
 
 
 def test_a_corrupt_epoch_file_locks_no_node_out(original):

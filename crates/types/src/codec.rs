@@ -355,10 +355,10 @@ fn version_of_maintenance(change: &Maintenance) -> u16 {
         | Maintenance::Allocate(_)
         | Maintenance::Lock(_)
         | Maintenance::StageFile { .. } => IDENTITY_FORMAT,
+        Maintenance::Fenced(fenced) => version_of(&fenced.command).max(DEPENDENCY_FORMAT),
         Maintenance::SweepHeads
         | Maintenance::ExpireLeases(_)
         | Maintenance::RewindClock(_)
-        | Maintenance::Fenced(_)
         | Maintenance::EnforceRetentionAt { .. } => DEPENDENCY_FORMAT,
     }
 }

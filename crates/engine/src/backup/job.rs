@@ -47,11 +47,9 @@ impl BackupJob {
     }
 
     async fn prune(&mut self, writer: &BackupWriter, repository: &Repository) -> Result<(), Error> {
-        if matches!(self.keep, Some(Retention::Period(_))) && !writer.cx.is_time_trusted()? {
-            return Ok(());
-        }
         if let Some(keep) = self.keep.filter(|_| !self.is_pruned) {
-            self.pruner.run(repository, keep, &writer.cx.dir.spill(), false).await?;
+            let (scratch, trusted_ms) = (writer.cx.dir.spill(), writer.cx.clock.trusted_ms());
+            self.pruner.run(repository, keep, trusted_ms, &scratch, false).await?;
         }
         self.is_pruned = true;
         Ok(())
@@ -65,6 +63,7 @@ impl BackupJob {
         }
         let repository = Repository::open_to_write(writer.cx.config.machine.as_ref(), &self.place)?;
         let newest_ms = writer.newest(&repository).await?.map(|it| it.time_ms);
+        writer.inventory.buckets.check_backup_epoch(url, &repository.bucket).await?;
         let (begun_ns, age) = (clock.monotonic_ns(), newest_ms.and_then(|it| clock.age_of(it)));
         if let Some(age) = age.filter(|age| *age < self.every) {
             self.prune(writer, &repository).await?;

@@ -144,11 +144,13 @@ pub async fn list(place: &BucketPlace) -> Result<Vec<Backup>, Error> {
     Ok(backups)
 }
 
+/// Returns the time of the newest backup, without those that a clock has dated ahead.
 pub(crate) async fn newest_time_ms(
-    machine: &dyn Machine,
+    cx: &crate::context::Context,
     place: &BucketPlace,
 ) -> Result<Option<u64>, Error> {
-    Ok(Repository::open(machine, place)?.names().await?.last().map(|it| it.time_ms))
+    let names = Repository::open(cx.config.machine.as_ref(), place)?.names().await?;
+    Ok(names.iter().map(|it| it.time_ms).rfind(|it| cx.clock.age_of(*it).is_some()))
 }
 
 /// Reads every backup at a location, and checks its hashes and its digest. It needs space for two
@@ -199,7 +201,8 @@ pub fn prune(
         let machine = RealMachine::default();
         Repository::open(&machine, place)?.some_names().await?;
         let repository = Repository::open_to_write(&machine, place)?;
-        prune::Pruner::default().run(&repository, keep, &std::env::temp_dir(), is_dry_run).await
+        let (now_ms, scratch) = (machine.clock().wall_ms(), std::env::temp_dir());
+        prune::Pruner::default().run(&repository, keep, now_ms, &scratch, is_dry_run).await
     })
 }
 

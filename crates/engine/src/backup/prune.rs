@@ -56,16 +56,19 @@ impl Pruner {
         &mut self,
         repository: &Repository,
         keep: Retention,
+        now_ms: u64,
         scratch: &Path,
         is_dry_run: bool,
     ) -> Result<Pruned, Error> {
         let names = repository.some_names().await?;
         let newest = names.last().expect("there is a backup");
+        // A clock that was ahead may have dated it.
+        let newest_ms = newest.time_ms.min(now_ms);
         let (old, kept) = names.split_at(match keep {
             Retention::Count(count) => names.len().saturating_sub(count.get()),
             Retention::Period(period) => {
                 let is_recent = |it: &ManifestName| {
-                    Duration::from_millis(newest.time_ms.saturating_sub(it.time_ms)) < period
+                    Duration::from_millis(newest_ms.saturating_sub(it.time_ms)) < period
                 };
                 names.iter().position(is_recent).unwrap_or(names.len()).saturating_sub(1)
             }
@@ -76,8 +79,7 @@ impl Pruner {
         objects.retain(|it| {
             let is_ours = it.location.parts().count() == 2
                 && it.location.filename().is_some_and(|it| blake3::Hash::from_hex(it).is_ok());
-            let is_old =
-                i128::from(it.last_modified.timestamp_millis()) < i128::from(newest.time_ms);
+            let is_old = i128::from(it.last_modified.timestamp_millis()) < i128::from(newest_ms);
             is_ours && is_old && !self.needed.contains_key(&it.location)
         });
         for name in old.iter().filter(|_| !is_dry_run) {

@@ -33,7 +33,7 @@ const RETRY_TIME: Duration = Duration::from_secs(120);
 /// An open location.
 #[derive(Debug)]
 pub(super) struct Repository {
-    bucket: Bucket,
+    pub(super) bucket: Bucket,
     pub(super) url: String,
 }
 

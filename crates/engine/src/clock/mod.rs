@@ -1,7 +1,7 @@
 //! The clock of a node: its machine's, corrected by the other voters (ADR 0105).
 //!
-//! It gives two times. [`NodeClock::wall_ms`] stamps entries and is `now()` in SQL.
-//! [`NodeClock::trusted_ms`] is never later, and is the only one by which data may be deleted.
+//! [`NodeClock::wall_ms`] is the best estimate, and `now()` in SQL. [`NodeClock::trusted_ms`] is never
+//! later, and is the only time by which data may be deleted.
 
 mod majority;
 pub(crate) mod trust;
@@ -17,8 +17,6 @@ use self::trust::Trust;
 
 /// Clocks agree if they differ by no more than this.
 pub(crate) const SKEW_MS_MAX: u64 = 5_000;
-/// A longer gap since the last run counts as a jump.
-const RESTART_MS_MAX: u64 = 5 * 60 * 1_000;
 
 /// A reading of a wall clock, with the monotonic time of this node at which it was taken.
 #[derive(Debug, Clone, Copy)]
@@ -34,6 +32,14 @@ impl Reading {
     }
 }
 
+/// The last time on which a majority agreed.
+#[derive(Debug, Clone, Copy)]
+struct Majority {
+    agreed: Reading,
+    /// Whether the machine's clock did too.
+    has_agreed: bool,
+}
+
 /// The result of the last comparison with the other voters. Differences are the machine's clock
 /// minus the other, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +50,8 @@ pub(crate) enum Comparison {
     Unknown,
     /// It agrees with a majority.
     Agrees,
-    /// A majority agrees on another time.
+    /// A majority agrees on another time, or it has left the last such time and another voter has
+    /// not.
     Outlier { by_ms: i64 },
     /// No majority agrees, and this voter differs.
     Differs { node: u64, by_ms: i64 },
@@ -70,10 +77,11 @@ pub(crate) struct NodeClock {
 
 #[derive(Debug)]
 struct State {
-    /// The last time on which a majority agreed, and whether the machine's clock did too.
-    majority: Option<(Reading, bool)>,
+    majority: Option<Majority>,
     comparison: Comparison,
     trust: Trust,
+    /// Whether `trust` rests on more than the machine's clock in this run.
+    has_basis: bool,
     /// The monotonic time of the reading in `trust`.
     read_at_ns: u64,
     /// Whether the jump that is waiting was there at the start.
@@ -89,7 +97,7 @@ impl NodeClock {
         awaits_comparison: bool,
     ) -> Self {
         let (read_at_ns, wall_ms) = (machine.monotonic_ns(), machine.wall_ms());
-        let trust = last.map_or(Trust::at(wall_ms), |it| it.next(wall_ms, 0, RESTART_MS_MAX));
+        let trust = last.map_or(Trust::at(wall_ms), |it| it.restarted(wall_ms));
         let comparison = if awaits_comparison { Comparison::Unknown } else { Comparison::Alone };
         let is_since_start = trust.is_waiting();
         Self {
@@ -98,6 +106,7 @@ impl NodeClock {
                 majority: None,
                 comparison,
                 trust,
+                has_basis: last.is_some(),
                 read_at_ns,
                 is_since_start,
             }),
@@ -109,10 +118,13 @@ impl NodeClock {
     /// Returns the best estimate of the time, in milliseconds since the Unix epoch.
     pub(crate) fn wall_ms(&self) -> u64 {
         let majority = self.state().majority;
-        match majority {
-            Some(_) => self.corrected_ms(majority),
-            None => self.steady.wall_ms(),
-        }
+        majority.map_or_else(|| self.steady.wall_ms(), |it| self.corrected(it).0)
+    }
+
+    /// Returns the time for a log entry, where one that is too early does no harm.
+    pub(crate) fn stamp_ms(&self) -> u64 {
+        let majority = self.state().majority;
+        majority.map_or_else(|| self.steady.wall_ms(), |it| self.corrected(it).1)
     }
 
     pub(crate) fn monotonic_ns(&self) -> u64 {
@@ -126,8 +138,8 @@ impl NodeClock {
 
     /// Returns a time that has certainly passed.
     pub(crate) fn trusted_ms(&self) -> u64 {
-        let wall_ms = self.wall_ms();
-        wall_ms.min(self.trust().trusted_ms)
+        let stamp_ms = self.stamp_ms();
+        stamp_ms.min(self.trust().trusted_ms)
     }
 
     /// Returns the time since a recorded one; `None` if a clock that was ahead has recorded it.
@@ -148,7 +160,7 @@ impl NodeClock {
         if trust.is_after(wall_ms) {
             return Some(Doubt::Behind { by_ms });
         }
-        let wait_ms = trust.due_ms.saturating_sub(wall_ms);
+        let wait_ms = trust.wait_ms;
         trust.is_waiting().then_some(Doubt::Ahead { by_ms, wait_ms, is_since_start })
     }
 
@@ -165,13 +177,10 @@ impl NodeClock {
         }
     }
 
-    /// Returns whether log time may be moved back to this clock.
+    /// Returns whether log time may be moved back to this clock without an operator.
     pub(crate) fn may_rewind(&self) -> bool {
-        match self.comparison() {
-            Comparison::Agrees => true,
-            Comparison::Alone => !matches!(self.doubt(), Some(Doubt::Behind { .. })),
-            Comparison::Unknown | Comparison::Outlier { .. } | Comparison::Differs { .. } => false,
-        }
+        matches!(self.comparison(), Comparison::Agrees | Comparison::Alone)
+            && !matches!(self.doubt(), Some(Doubt::Behind { .. }))
     }
 
     pub(crate) fn may_stamp(&self) -> bool {
@@ -184,20 +193,39 @@ impl NodeClock {
 
     /// Takes the readings of the other voters that have responded. `voters` counts all of them,
     /// and this node if it `votes`.
-    pub(crate) fn compare(&self, others: &[(u64, Reading)], voters: usize, votes: bool) {
+    pub(crate) fn compare(
+        &self,
+        others: &[(u64, Reading)],
+        voters: usize,
+        votes: bool,
+        log_ms: u64,
+    ) {
         let (at_ns, own_ms) = (self.machine.monotonic_ns(), self.machine.wall_ms());
         let difference = |other_ms: u64| {
             own_ms.checked_signed_diff(other_ms).filter(|it| SKEW_MS_MAX < it.unsigned_abs())
         };
-        let readings = others.iter().map(|(_, it)| it.at(at_ns)).chain(votes.then_some(own_ms));
+        let readings = || others.iter().map(|(_, it)| it.at(at_ns));
         let mut state = self.state();
-        if let Some(agreed_ms) = majority::agreed(readings.collect(), voters) {
+        let continued_ms = state.majority.map(|last| last.agreed.at(at_ns)).filter(|&time_ms| {
+            difference(time_ms).is_some()
+                && readings().any(|it| it.abs_diff(time_ms) <= SKEW_MS_MAX)
+        });
+        let all = readings().chain(votes.then_some(own_ms)).collect();
+        if let Some(agreed_ms) = majority::agreed(all, voters).or(continued_ms) {
             let by_ms = difference(agreed_ms);
             let wall_ms = if by_ms.is_some() { agreed_ms } else { own_ms };
             state.comparison =
                 by_ms.map_or(Comparison::Agrees, |by_ms| Comparison::Outlier { by_ms });
-            state.majority = Some((Reading { wall_ms, at_ns }, by_ms.is_none()));
-            (state.trust, state.read_at_ns) = (Trust::at(wall_ms), at_ns);
+            state.majority =
+                Some(Majority { agreed: Reading { wall_ms, at_ns }, has_agreed: by_ms.is_none() });
+            // Clocks can be reset together, and a rewind to their time could not be undone.
+            let has_gone_back = state.has_basis
+                && state.trust.is_after(wall_ms)
+                && LOG_TIME_AHEAD_MS_MAX < log_ms.saturating_sub(wall_ms);
+            if !has_gone_back {
+                (state.trust, state.read_at_ns, state.has_basis) =
+                    (Trust::at(wall_ms), at_ns, true);
+            }
         } else if votes && voters == 1 {
             (state.comparison, state.majority) = (Comparison::Alone, None);
         } else {
@@ -216,16 +244,15 @@ impl NodeClock {
         self.steady.follow();
     }
 
-    /// Returns the machine's time, unless it has left the last time of a majority.
-    fn corrected_ms(&self, majority: Option<(Reading, bool)>) -> u64 {
-        let own_ms = self.machine.wall_ms();
-        let Some((agreed, has_agreed)) = majority else { return own_ms };
+    /// Returns the machine's time, unless it has left the last time of a majority. The second
+    /// result is never ahead, even if it is the monotonic clock that has jumped since.
+    fn corrected(&self, majority: Majority) -> (u64, u64) {
+        let (own_ms, Majority { agreed, has_agreed }) = (self.machine.wall_ms(), majority);
         let expected_ms = agreed.at(self.machine.monotonic_ns());
         match (own_ms.abs_diff(expected_ms) <= SKEW_MS_MAX, has_agreed) {
-            (true, _) => own_ms,
-            // Either of its two clocks has jumped since. The earlier time does less harm.
-            (false, true) => own_ms.min(expected_ms),
-            (false, false) => expected_ms,
+            (true, _) => (own_ms, own_ms),
+            (false, true) => (expected_ms, expected_ms.min(own_ms)),
+            (false, false) => (expected_ms, expected_ms),
         }
     }
 
@@ -233,12 +260,14 @@ impl NodeClock {
     fn read(&self) -> (MutexGuard<'_, State>, u64) {
         let mut state = self.state();
         let elapsed_ms = self.machine.monotonic_ns().saturating_sub(state.read_at_ns) / 1_000_000;
-        let wall_ms = self.corrected_ms(state.majority);
-        let before = state.trust;
-        state.trust = before.next(wall_ms, elapsed_ms, SKEW_MS_MAX);
+        let wall_ms =
+            state.majority.map_or_else(|| self.machine.wall_ms(), |it| self.corrected(it).1);
+        let expected_ms = state.trust.shown_ms.saturating_add(elapsed_ms);
+        state.trust = state.trust.next(wall_ms, elapsed_ms);
         // The rest of a millisecond counts towards the next reading.
         state.read_at_ns += elapsed_ms * 1_000_000;
-        state.is_since_start &= state.trust.is_waiting() && state.trust.due_ms <= before.due_ms;
+        state.is_since_start &=
+            state.trust.is_waiting() && wall_ms.saturating_sub(expected_ms) <= SKEW_MS_MAX;
         (state, wall_ms)
     }
 

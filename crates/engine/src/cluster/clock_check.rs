@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::codec::DEPENDENCY_FORMAT;
+use alluvium_types::limits::LOG_TIME_AHEAD_MS_MAX;
 use alluvium_types::{Command, Maintenance, RewindClock};
 use futures::future::join_all;
 
+use crate::api::Caller;
 use crate::clock::trust::Trust;
 use crate::clock::{NodeClock, Reading};
 use crate::cluster::membership::Membership;
@@ -39,11 +40,9 @@ pub(crate) fn open_clock(
 }
 
 fn read_saved(dir: &DataDir) -> Option<Trust> {
-    let Stored::Value([shown_ms, trusted_ms, due_ms]) = state_file::read::<[u64; 3]>(&dir.clock())
-    else {
-        return None;
-    };
-    Some(Trust { shown_ms, trusted_ms, due_ms })
+    let Stored::Value(numbers) = state_file::read::<[u64; 4]>(&dir.clock()) else { return None };
+    let [shown_ms, trusted_ms, candidate_ms, wait_ms] = numbers;
+    Some(Trust { shown_ms, trusted_ms, candidate_ms, wait_ms })
 }
 
 /// Returns what a start would go by. Log time is trusted unless a jump was waiting, so a busy node
@@ -79,7 +78,9 @@ impl ClockCheck {
 
     /// Rewinds log time and saves the trusted time, as far as either is needed.
     pub(crate) async fn correct(&mut self) {
-        let rewound = rewind(&self.membership.proposer).await;
+        let Membership { proposer, cx, .. } = self.membership.as_ref();
+        let is_allowed = || cx.leads() && cx.clock.may_rewind();
+        let rewound = rewind(proposer, &is_allowed).await;
         if let Err(error) = rewound.and(self.save().await) {
             tracing::debug!(error = error_chain(&error), "could not correct or save the time");
         }
@@ -106,7 +107,9 @@ impl ClockCheck {
         let responses = Vec::from_iter(join_all(polls).await.into_iter().flatten());
         let readings = responses.iter().filter_map(|(member, it)| Some((member.node, (*it)?)));
         let votes = voters.iter().any(|member| member.node == cx.node_id());
-        cx.clock.compare(&Vec::from_iter(readings), voters.len(), votes);
+        // Unreadable metadata stops the node elsewhere. Until then, nothing is rewound.
+        let log_ms = catalog::clock(cx.view()).unwrap_or(u64::MAX);
+        cx.clock.compare(&Vec::from_iter(readings), voters.len(), votes, log_ms);
         // A leader stamps again what a follower forwards.
         if voters.len() < 2 * (responses.len() + usize::from(votes))
             || responses.iter().any(|(member, _)| member.leads)
@@ -121,33 +124,37 @@ impl ClockCheck {
         let Some(last) = last_trust(self.saved, catalog::clock(cx.view())?) else { return Ok(()) };
         let is_outdated = last.is_waiting() != trust.is_waiting()
             || UNSAVED_MS_MAX < last.trusted_ms.abs_diff(trust.trusted_ms)
-            || UNSAVED_MS_MAX < last.due_ms.abs_diff(trust.due_ms);
+            || (trust.is_waiting() && UNSAVED_MS_MAX < last.shown_ms.abs_diff(trust.shown_ms));
         // Otherwise the next start would trust log time that is still ahead.
         if is_outdated && (trust.is_waiting() || cx.log_time_ahead_ms()?.is_none()) {
-            let Trust { shown_ms, trusted_ms, due_ms } = trust;
+            let numbers = [trust.shown_ms, trust.trusted_ms, trust.candidate_ms, trust.wait_ms];
             let path = cx.dir.clock();
-            blocking(move || state_file::write(&path, &[shown_ms, trusted_ms, due_ms])).await?;
+            blocking(move || state_file::write(&path, &numbers)).await?;
             self.saved = Some(trust);
         }
         Ok(())
     }
 }
 
-/// Moves log time back to this node's clock, if it leads and that is confirmed.
-pub(crate) async fn rewind(proposer: &Proposer) -> Result<(), Error> {
+/// Moves log time back to this node's clock, for as long as that `is_allowed`.
+pub(crate) async fn rewind(
+    proposer: &Proposer,
+    is_allowed: &(dyn Fn() -> bool + Sync),
+) -> Result<(), Error> {
     let cx = &proposer.cx;
-    while cx.leads()
-        && cx.log_time_ahead_ms()?.is_some()
-        && cx.clock.may_rewind()
-        && DEPENDENCY_FORMAT <= proposer.usable_format()?
-    {
+    while cx.log_time_ahead_ms()?.is_some() {
         let (from_ms, to_ms) = (catalog::clock(cx.view())?, cx.clock.wall_ms());
-        let right_until_ms = catalog::last_right_time(cx.view(), to_ms)?;
-        let command = Maintenance::RewindClock(RewindClock { from_ms, to_ms, right_until_ms });
-        if proposer.propose_leading(Command::Maintenance(command)).await?.is_none() {
+        if !is_allowed() || from_ms.saturating_sub(to_ms) <= LOG_TIME_AHEAD_MS_MAX {
             break;
         }
-        tracing::info!(by_ms = from_ms.saturating_sub(to_ms), "rewinding log time");
+        let right_until_ms = catalog::last_right_time(cx.view(), to_ms)?;
+        let command = Maintenance::RewindClock(RewindClock { from_ms, to_ms, right_until_ms });
+        proposer.propose(&Caller::system(), Command::Maintenance(command), &[]).await?;
+        tracing::info!(by_ms = from_ms - to_ms, "rewinding log time");
+        if from_ms < catalog::clock(cx.view())? {
+            // The leader's clock is the one that is ahead.
+            break;
+        }
     }
     Ok(())
 }

@@ -136,7 +136,7 @@ impl HealthChecker {
             |age: &Duration| every.saturating_mul(2).saturating_add(BACKUP_GRACE) < *age;
         let age_of = |time_ms: Option<u64>| self.cx.clock.age_of(time_ms?);
         if age_of(*newest_ms).is_none_or(|age| is_overdue(&age)) {
-            let newest = backup::newest_time_ms(self.cx.config.machine.as_ref(), place);
+            let newest = backup::newest_time_ms(&self.cx, place);
             if let Ok(Ok(found)) = tokio::time::timeout(PROBE_TIMEOUT, newest).await {
                 *newest_ms = found;
             }

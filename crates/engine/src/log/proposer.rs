@@ -203,7 +203,7 @@ impl Proposer {
         let envelope = Envelope {
             session: caller.session.map(|(id, sequence)| SessionRef { id, sequence }),
             actor: self.actor(caller),
-            proposed_at_ms: self.cx.clock.wall_ms(),
+            proposed_at_ms: self.cx.clock.stamp_ms(),
             expected_index: caller.expected_index,
             command: self.fenced(command)?,
         };

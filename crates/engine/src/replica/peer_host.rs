@@ -57,7 +57,7 @@ impl Host for PeerHost {
             return Err(NotAdmitted::Busy);
         }
         // One clock stamps: another node's that is ahead would end everybody's sessions.
-        envelope.proposed_at_ms = self.clock.wall_ms();
+        envelope.proposed_at_ms = self.clock.stamp_ms();
         Entry::command(&envelope, &entry.body()).map_err(|_no| NotAdmitted::NotACommand)
     }
 

@@ -4,7 +4,7 @@
 //! bucket that shows a higher one, or another of the same number, was used by another copy. A
 //! lower one is a put of this directory that failed or arrived late.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,7 +27,7 @@ use crate::store::bucket_registry::BucketRegistry;
 use crate::store::data_dir::{DataDir, read_identity};
 use crate::store::state_file::{self, Stored};
 
-/// How long a check of the epoch holds.
+/// How long a check of the epoch holds, and the least time between two raises.
 const CHECK_NS: u64 = 1_000_000_000;
 /// How old an epoch gets while nothing is written, which bounds the age of a copy that can start.
 const RAISE_NS: u64 = 60_000_000_000;
@@ -41,7 +41,7 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 struct Saved {
     /// The data directory that wrote it.
     directory: String,
-    /// The number and the token, by bucket.
+    /// The number and the token, by the name of a bucket or the URL of a backup location.
     epochs: BTreeMap<String, (u64, u64)>,
 }
 
@@ -49,8 +49,10 @@ struct Saved {
 #[derive(Debug, Default)]
 struct Progress {
     checked_ns: Option<u64>,
-    /// The last attempt to raise the epoch, and the applied index then.
-    raised: Option<(u64, LogIndex)>,
+    /// The last attempt to raise the epoch.
+    raised_ns: Option<u64>,
+    /// The applied index at the last write, and whether the epoch was raised since.
+    written: (LogIndex, bool),
 }
 
 /// The epochs of this node.
@@ -60,9 +62,9 @@ pub(super) struct Epochs {
     path: PathBuf,
     /// Whether the file was corrupt, so that a bucket's epoch must be taken for this directory's.
     is_lost: bool,
-    /// Whether the directory was copied from one that runs on this machine. The epochs would show
-    /// that only after the original has raised its own.
-    is_copy: bool,
+    /// The buckets of the original, if the directory was copied from one that runs on this machine.
+    /// The epochs would show that only after the original has raised its own.
+    of_original: Mutex<BTreeSet<String>>,
     saved: Mutex<Saved>,
     /// Held while the file is written.
     writing: Mutex<()>,
@@ -89,7 +91,7 @@ impl Epochs {
             node: dir.identity().node_id,
             path,
             is_lost,
-            is_copy,
+            of_original: Mutex::new(saved.epochs.keys().filter(|_| is_copy).cloned().collect()),
             saved: Mutex::new(saved),
             writing: Mutex::default(),
             buckets: Mutex::default(),
@@ -106,7 +108,7 @@ impl Epochs {
         let parts = (Arc::clone(self), bucket.clone());
         bucket.guarded_by(Arc::new(move || {
             let (epochs, bucket) = parts.clone();
-            Box::pin(async move { epochs.check(&bucket, None).await })
+            Box::pin(async move { epochs.check(bucket.name(), &bucket, None).await })
         }))
     }
 
@@ -115,38 +117,41 @@ impl Epochs {
     /// has `applied` since the last time.
     async fn check(
         self: &Arc<Self>,
+        key: &str,
         bucket: &Bucket,
         applied: Option<LogIndex>,
     ) -> Result<(), StorageError> {
         let progress = {
             let mut all = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
-            Arc::clone(all.entry(bucket.name().to_owned()).or_default())
+            Arc::clone(all.entry(key.to_owned()).or_default())
         };
         let Ok(mut progress) = timeout(WAIT_MAX, progress.lock()).await else {
             // A request hangs. Without a turn, the epoch can still be compared.
             let shown = bucket.epoch(self.node).await?;
-            return self.own(bucket, shown).map(drop);
+            return self.own(key, bucket, shown).map(drop);
         };
         let now_ns = self.clock.monotonic_ns();
-        let must_raise = progress.raised.is_none_or(|(at_ns, index)| {
-            at_ns + RAISE_NS <= now_ns || applied.is_some_and(|it| it != index)
-        });
+        if let Some(applied) = applied.filter(|it| *it != progress.written.0) {
+            progress.written = (applied, false);
+        }
+        let pause_ns = if progress.written.1 { RAISE_NS } else { CHECK_NS };
+        let must_raise = progress.raised_ns.is_none_or(|it| it + pause_ns <= now_ns);
         if !must_raise && progress.checked_ns.is_some_and(|it| now_ns < it + CHECK_NS) {
             return Ok(());
         }
         progress.checked_ns = None;
         let shown = bucket.epoch(self.node).await?;
-        let own = self.own(bucket, shown)?;
+        let own = self.own(key, bucket, shown)?;
         progress.checked_ns = Some(now_ns);
         if must_raise {
-            progress.raised = Some((now_ns, applied.unwrap_or_default()));
+            (progress.raised_ns, progress.written.1) = (Some(now_ns), true);
             // While puts fail the number stays, so that it cannot pass that of another copy.
             let epoch = match shown.unwrap_or_default() == own {
                 true => Epoch { number: own.number + 1, token: self.machine.prng().next_u64() },
                 false => own,
             };
             // On a full disk, or with keys that only read, the node must go on.
-            if let Err(error) = self.publish(bucket, epoch).await {
+            if let Err(error) = self.publish(key, bucket, epoch).await {
                 let (bucket, error) = (bucket.name(), error_chain(&error));
                 tracing::debug!(bucket, error, "could not raise the epoch");
             }
@@ -155,20 +160,28 @@ impl Epochs {
     }
 
     /// Returns the epoch of this directory, unless the bucket has shown another directory's.
-    fn own(&self, bucket: &Bucket, shown: Option<Epoch>) -> Result<Epoch, StorageError> {
-        let saved = self.saved().epochs.get(bucket.name()).copied();
+    fn own(&self, key: &str, bucket: &Bucket, shown: Option<Epoch>) -> Result<Epoch, StorageError> {
+        let saved = self.saved().epochs.get(key).copied();
         let own = saved.map(|(number, token)| Epoch { number, token });
         let own = own.or(shown.filter(|_| self.is_lost)).unwrap_or_default();
-        match self.is_copy || shown.is_some_and(|shown| own.number <= shown.number && own != shown)
-        {
+        // An operator ends the fence by deleting the object.
+        let mut of_original = self.of_original.lock().unwrap_or_else(PoisonError::into_inner);
+        of_original.retain(|it| it != key || shown.is_some());
+        let is_copy = of_original.contains(key);
+        match is_copy || shown.is_some_and(|shown| own.number <= shown.number && own != shown) {
             true => Err(bucket.superseded(self.node)),
             false => Ok(own),
         }
     }
 
     /// Saves an epoch, and then puts it.
-    async fn publish(self: &Arc<Self>, bucket: &Bucket, epoch: Epoch) -> Result<(), Error> {
-        self.saved().epochs.insert(bucket.name().to_owned(), (epoch.number, epoch.token));
+    async fn publish(
+        self: &Arc<Self>,
+        key: &str,
+        bucket: &Bucket,
+        epoch: Epoch,
+    ) -> Result<(), Error> {
+        self.saved().epochs.insert(key.to_owned(), (epoch.number, epoch.token));
         let this = Arc::clone(self);
         let save = move || {
             // A write whose caller was cancelled must not replace a later one.
@@ -197,8 +210,14 @@ impl BucketRegistry {
                 return Ok(());
             }
             let applied = self.store.raft().applied.filter(|_| writes).map(|it| it.index);
-            Ok(self.epochs.check(&bucket, applied).await?)
+            Ok(self.epochs.check(bucket.name(), &bucket, applied).await?)
         })
+    }
+
+    /// Fails if another copy of the directory has used a backup location.
+    pub(crate) async fn check_backup_epoch(&self, url: &str, bucket: &Bucket) -> Result<(), Error> {
+        let applied = self.store.raft().applied.map(|it| it.index);
+        Ok(self.epochs.check(url, bucket, applied).await?)
     }
 
     /// Fails if the directory is an outdated copy, and otherwise outdates all copies of it. A

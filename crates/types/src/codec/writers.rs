@@ -3,7 +3,7 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "few commands create a table")]
 
 use super::IDENTITY_FORMAT;
-use crate::{CatalogChange, Command, Recipe, Register, RegisterWith, Step};
+use crate::{CatalogChange, Command, Maintenance, Recipe, Register, RegisterWith, Step};
 
 /// Returns the first format that has a recipe. Every format refuses an unknown writer version.
 pub(super) fn version_of_recipe(recipe: &Recipe) -> u16 {
@@ -31,6 +31,7 @@ pub(super) fn refuse_unknown(command: &mut Command, format: u16) {
             check(register)
         }
         Command::Catalog(CatalogChange::RegisterOn { table, .. }) => check(&mut table.register),
+        Command::Maintenance(Maintenance::Fenced(it)) => refuse_unknown(&mut it.command, format),
         Command::Transaction(transaction) => {
             for step in &mut transaction.steps {
                 match step {

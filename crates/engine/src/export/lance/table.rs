@@ -216,7 +216,7 @@ impl LanceExporter {
         match progress {
             LanceProgress::Current { index, .. } => {
                 self.directory.set_index(dataset, Some(index));
-                writer.collect_garbage(&context, cx.clock.wall_ms()).await?;
+                writer.collect_garbage(&context, cx.clock.trusted_ms()).await?;
             }
             LanceProgress::Ahead { index } => self.discard(dataset, index, writer).await?,
             LanceProgress::Writing { .. } | LanceProgress::NeedsSeal => {}
