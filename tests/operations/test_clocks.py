@@ -246,7 +246,7 @@ def test_clocks_that_are_reset_together_cost_no_history(serve, clock):
     await_offset(nodes, -40 * DAY)
     clock.set(0)
     wait_for(nodes[0].alarms, set())
-    assert nodes[0].rows("SELECT index FROM system.log WHERE detail LIKE 'rewind%'") == []
+    assert "rewind" not in str(nodes[0].cli("log", "tail", "-n", "100"))
     assert nodes[0].rows(f"SELECT id FROM t AS OF TIMESTAMP '{then}'") == [(1,)]
 
 
