@@ -8,7 +8,7 @@
 //! - Storage: `log_store` (the log), `applier` and `snapshots` (the state), `recovery` (startup
 //!   checks).
 //! - The engine's interface: `node`, `log_access`, `members`, `outcome`, `shutdown`.
-//! - Other nodes: `network` (outgoing), `peers` (incoming), `fast_failover`.
+//! - Other nodes: `network` (outgoing), `peers` (incoming), `fast_failover`, `quiet_periods`.
 //! - Failures: `corruption`, `repair`, `disk_full_retry`, `quarantine`, `force_new_cluster`.
 //! - Tools: `offline` (reads the log of a stopped node), [`fuzz`].
 
@@ -39,6 +39,7 @@ mod offline;
 mod outcome;
 mod peers;
 mod quarantine;
+mod quiet_periods;
 mod recovery;
 mod reinstall;
 mod repair;

@@ -41,6 +41,13 @@ pub const SUCCESSION_TURN: Duration = Duration::from_millis(15);
 /// Turns that each voter takes before it leaves the election to the normal timeouts.
 pub const SUCCESSION_ROUNDS: u32 = 8;
 
+/// Maximum election timeouts for which a leader without a quorum keeps sending. Followers that do
+/// not hear it have campaigned by then, so a shorter stall causes no election.
+pub const SENDING_TIMEOUTS: u128 = 2;
+/// Maximum election timeouts for which it is then quiet: a follower's lease and election timeout,
+/// twice, for a slow clock or a failed election.
+pub const QUIET_TIMEOUTS: u128 = 4;
+
 /// The delay between retries on a full disk.
 pub const ROOM_AGAIN: Duration = Duration::from_millis(500);
 

@@ -9,7 +9,7 @@ use openraft::AnyError;
 use openraft::RaftNetworkFactory;
 use openraft::RaftNetworkV2;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{NetSnapshot, RPCOption};
+use openraft::network::RPCOption;
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
 };
@@ -19,14 +19,14 @@ use crate::type_config::{Address, TypeConfig, Vote};
 
 /// Creates clients for other nodes.
 pub trait PeerNetwork:
-    RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = SnapshotFile>>
+    RaftNetworkFactory<TypeConfig, Network: RaftNetworkV2<TypeConfig, SnapshotData = SnapshotFile>>
 {
 }
 
 impl<T> PeerNetwork for T where
     T: RaftNetworkFactory<
             TypeConfig,
-            Network: NetSnapshot<TypeConfig, SnapshotData = SnapshotFile>,
+            Network: RaftNetworkV2<TypeConfig, SnapshotData = SnapshotFile>,
         >
 {
 }

@@ -32,6 +32,7 @@ use crate::health::Health;
 use crate::log_store::{LogStore, STREAM};
 use crate::network::{NoPeers, PeerNetwork};
 use crate::quarantine::Quarantine;
+use crate::quiet_periods::QuietPeriods;
 use crate::recovery;
 use crate::single_voter::SingleVoter;
 use crate::snapshots::Snapshots;
@@ -131,11 +132,14 @@ impl RaftNode {
         applier.has_peers = !config.address.is_empty();
         let (applied, checkpoints) = (applier.applied(), applier.checkpoints());
         let shortage = applier.shortage();
-        let raft = Raft::new(config.node_id, openraft_config, peers, log, applier).await;
+        let quiet = QuietPeriods::new(config.timings);
+        let raft =
+            Raft::new(config.node_id, openraft_config, quiet.gate(peers), log, applier).await;
         let raft = raft.map_err(|error| match error {
             RaftError::APIError(_) => Error::Config { reason: "openraft rejected a channel size" },
             RaftError::Fatal(fatal) => poisoned(consensus(&fatal)),
         })?;
+        quiet.observe(raft.metrics());
         let (config, is_ready) = (Arc::new(config), Arc::new(AtomicBool::new(false)));
         let node = Self {
             raft,
