@@ -77,7 +77,7 @@ fn clones_and_erasures_keep_the_other_rows_and_the_files_that_they_share() {
 #[test]
 fn large_writes_take_effect_whole_or_not_at_all() {
     let (mut commits, mut slices, mut by_reference) = (0, 0, 0);
-    for seed in [30, 190, 350, 1950] {
+    for seed in [30, 190, 310, 350, 1950] {
         let outcome = run(Plan::from_seed(seed), false);
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
         commits += outcome.counts["lake: large writes"];
@@ -102,7 +102,7 @@ fn nodes_agree_on_requested_trials_and_profile_options() {
 
 #[test]
 fn one_of_two_racing_appends_or_advances_wins_and_positions_are_dense() {
-    let outcomes = [1382, 2463].map(|seed| {
+    let outcomes = [143, 1382].map(|seed| {
         let outcome = run(Plan::from_seed(seed), false);
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
         outcome
