@@ -34,6 +34,23 @@ const SHORT: [&str; 6] = [
     "--seed",
     "1",
 ];
+/// The further runs of `cargo xtask test --all`, each with the name of its output directory. They
+/// check progress and readiness. The clocks have no shared bucket, so that an outlier must serve.
+const HALF_BROKEN: [(&str, [&str; 4]); 2] = [
+    (
+        "clocks",
+        [
+            "--nodes",
+            "3",
+            "--nemesis",
+            "clock/leader-days-ahead,clock/leader-hours-behind,clock/follower-hours-ahead",
+        ],
+    ),
+    ("links", ["--nodes", "5", "--nemesis", "partition/leader-inbound,partition/partial,bucket"]),
+];
+/// One round of faults, under a load that leaves five unoptimized nodes time for their file jobs.
+const LIGHT_ROUND: [&str; 8] =
+    ["--seconds", "1", "--workload", "w3,w5", "--clients", "4", "--rate", "20"];
 /// The injected bugs that `cargo xtask test --all` must see caught.
 const SHORT_PROOF: [&str; 5] = [
     "--self-proof",
@@ -110,6 +127,16 @@ pub(crate) fn short_run(extent: Extent) -> Result<()> {
     let mut short = harness("debug", Some(&keep("debug", "alluvium-debug")?))?;
     short.args(if extent == Extent::All { SHORT } else { QUICK });
     judge(short.arg("--out").arg(child::target_dir()?.join("jepsen/short")))
+}
+
+/// Injects each of some half-broken faults once, on the build of the tests.
+pub(crate) fn half_broken_runs() -> Result<()> {
+    let (program, out) = (keep("debug", "alluvium-debug")?, child::target_dir()?.join("jepsen"));
+    let runs = HALF_BROKEN.map(|(name, args)| {
+        let mut run = harness("debug", Some(&program))?;
+        judge(run.args(args).args(LIGHT_ROUND).arg("--out").arg(out.join(name)))
+    });
+    runs.into_iter().collect()
 }
 
 /// Shows, on the build of the tests, that the simulator and this harness find injected bugs.

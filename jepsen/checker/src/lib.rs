@@ -8,8 +8,8 @@
 //! black-box checker.
 //!
 //! Reading order: [`call`], [`history`], [`verdict`], then the checkers: [`linear`] (W1, W5, rows), [`append`]
-//! (W2), [`sets`] (W3), [`bank`] (W4), [`sessions`] (W6), [`streams`] (W11); and [`oracle`],
-//! the second opinion.
+//! (W2), [`sets`] (W3), [`bank`] (W4), [`sessions`] (W6), [`streams`] (W11); [`oracle`],
+//! the second opinion; and [`liveness`], for progress and readiness.
 
 pub mod append;
 pub mod bank;
@@ -18,6 +18,7 @@ pub mod configs;
 pub mod error;
 pub mod history;
 pub mod linear;
+pub mod liveness;
 pub mod oracle;
 pub mod sessions;
 pub mod sets;

@@ -18,7 +18,7 @@ use crate::workloads::Workload;
 #[derive(Debug, Clone, Parser)]
 #[command(name = "alluvium-jepsen", disable_version_flag = true)]
 pub(crate) struct Args {
-    /// Faults: `all`, `none`, or names of families and modes with commas between, such as `kill,pause/leader`.
+    /// Faults: `all`, `none`, `half-broken`, or names of families and modes with commas between, such as `kill,pause/leader`.
     #[arg(long, default_value = "all", value_parser = modes)]
     pub(crate) nemesis: Modes,
     /// Workloads: `all`, or names with commas between, such as `w3,w5`. `w10` is `w1,w2`.
@@ -82,9 +82,6 @@ pub(crate) struct Args {
     pub(crate) log_level: String,
 }
 
-/// The smallest ring in which somebody is not seen by somebody.
-const RING_NODES_MIN: u8 = 5;
-
 /// A list of faults.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Modes {
@@ -119,11 +116,9 @@ impl Args {
     /// skipped, and the run is no pass.
     pub(crate) fn leave_out(&mut self) {
         let mut left_out = BTreeMap::new();
-        if self.nodes < RING_NODES_MIN {
-            left_out.insert(
-                Mode::PartitionRing,
-                "in a ring of fewer than five nodes everybody sees everybody (--nodes)",
-            );
+        if self.nodes < 5 {
+            let modes = Mode::ALL.iter().filter(|mode| mode.needs_five_nodes());
+            left_out.extend(modes.map(|mode| (*mode, "it needs five nodes (--nodes)")));
         }
         if self.previous.is_none() {
             let why = "no program of an earlier version was given (--previous)";
@@ -171,7 +166,7 @@ mod tests {
             assert!(args.left_out.keys().all(|mode| gone.contains(mode)));
             (gone.len(), args.left_out.len())
         };
-        assert_eq!(left_out(&["x"]), (3, 3));
+        assert_eq!(left_out(&["x"]), (4, 4));
         assert_eq!(left_out(&["x", "--nodes", "5", "--previous", "old"]), (0, 0));
         let family = left_out(&["x", "--nemesis", "upgrade"]);
         assert_eq!(family, (Mode::ALL.len() - 1, 2), "a restart needs no other program");

@@ -9,6 +9,7 @@ use std::time::Duration;
 use alluvium_checker::NodeId;
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
+use alluvium_world::World;
 use anyhow::Context as _;
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt as _, stream};
@@ -28,6 +29,13 @@ pub(crate) struct Address {
     pub(crate) url: String,
     /// The host and port of its PostgreSQL listener, if that is known.
     pub(crate) postgres: Option<String>,
+}
+
+impl Address {
+    pub(crate) fn of(world: &World, node: alluvium_world::NodeId) -> Self {
+        let postgres = Some(world.postgres_address(node));
+        Self { node: NodeId(u64::from(node.0)), url: world.client_url(node), postgres }
+    }
 }
 
 /// A connection to one node.

@@ -61,5 +61,17 @@ pub(crate) const PROOF_LIMIT: Duration = Duration::from_secs(30);
 pub(crate) const OK_MIN: usize = 20;
 /// How long the replicas have to be at one index.
 pub(crate) const DIGEST_LIMIT: Duration = Duration::from_secs(30);
+/// How long the checks of progress and readiness must hold while a fault is in place.
+pub(crate) const FAULT_WINDOW: Duration = Duration::from_secs(10);
+/// The same after it was healed.
+pub(crate) const RECOVERY_WINDOW: Duration = Duration::from_secs(5);
+/// The pause between two polls of a member's `/readyz`.
+pub(crate) const READINESS_PAUSE: Duration = Duration::from_millis(250);
+/// The pause between two polls of its status.
+pub(crate) const STATUS_PAUSE: Duration = Duration::from_secs(1);
+/// The pause before each of the prober's requests of one kind to it.
+pub(crate) const PROBE_PAUSE: Duration = Duration::from_secs(2);
+/// How long a seal of the prober may last. It queues behind the file jobs of the workloads.
+pub(crate) const SEAL_DEADLINE: Duration = Duration::from_secs(15);
 /// Findings of one source that are shown; all are in the results.
 pub(crate) const SHOWN_MAX: usize = 5;

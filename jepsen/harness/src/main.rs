@@ -11,6 +11,7 @@ mod limits;
 mod model;
 mod nemesis;
 mod outcome;
+mod prober;
 mod proof;
 mod recorder;
 mod report;

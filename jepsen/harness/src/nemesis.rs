@@ -1,7 +1,7 @@
 //! Injects the faults of a schedule in turn, and records those that were observed.
 //!
 //! A fault is healed, and the cluster has recovered, before the next one begins, so only one mode
-//! is active at a time.
+//! is active at a time. Progress and readiness are checked during and after a half-broken fault.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::str::FromStr;
@@ -12,6 +12,7 @@ use alluvium_world::{Convergence, Error, Family, Installed, Mode, Replaced, Worl
 use serde::Serialize;
 
 use crate::limits::{CONVERGE_LIMIT, NOT_NOW_TRIES, QUIET};
+use crate::prober::{Prober, Settled};
 use crate::report::progress;
 use crate::schedule::Act;
 use crate::troupe::nanos;
@@ -52,6 +53,14 @@ impl Done {
     }
 }
 
+/// The time until the checks of progress and readiness held.
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Settling {
+    phase: String,
+    /// `None` if they never did.
+    seconds: Option<f64>,
+}
+
 /// What became of the schedule.
 #[derive(Debug, Default)]
 pub(crate) struct Deeds {
@@ -63,6 +72,8 @@ pub(crate) struct Deeds {
     pub(crate) findings: Findings,
     /// Nodes that were started again or replaced by the operator's procedure.
     pub(crate) mended: Vec<String>,
+    /// How long the cluster took to adapt to each half-broken fault, and to its end.
+    pub(crate) settlings: Vec<Settling>,
     /// Whether the cluster did not come together after the last fault.
     pub(crate) is_apart: bool,
 }
@@ -116,6 +127,7 @@ impl Deeds {
     }
 
     fn perform(&mut self, world: &mut World, act: Act, bounds: &Bounds<'_>) -> Next {
+        let prober = act.mode.is_half_broken().then(|| self.prober(world, bounds)).flatten();
         let begun_ns = bounds.clock.monotonic_ns();
         let installed = match world.install(act.mode) {
             Ok(installed) => installed,
@@ -138,16 +150,55 @@ impl Deeds {
                 return self.gather(world, act.mode, bounds);
             }
         };
-        pause(act.hold);
+        let probed = prober.zip(world.impact(&installed));
+        match &probed {
+            Some((prober, impact)) => {
+                self.settled(format!("during {}", act.mode), prober.under(impact), bounds);
+            }
+            None => pause(act.hold),
+        }
         let is_seen = self.heal(world, &installed, begun_ns);
         let word = if is_seen { "observed" } else { "not observed" };
         progress(&format!("           {}: {} ({word})", act.mode, installed.detail));
+        if let Some((prober, impact)) = &probed {
+            self.settled(format!("after {}", act.mode), prober.after(impact), bounds);
+        }
         let next = self.gather(world, act.mode, bounds);
         pause(act.gap);
         match (next, is_seen) {
             (Next::Go, false) => Next::Later,
             (next, _) => next,
         }
+    }
+
+    fn prober<'a>(&mut self, world: &World, bounds: &Bounds<'a>) -> Option<Prober<'a>> {
+        let prober = Prober::new(world, bounds.clock, self.done.len());
+        let doubt = |error| self.findings.push(Finding::doubt("harness", format!("{error:#}")));
+        prober.map_err(doubt).ok()
+    }
+
+    /// Records the outcome of the checks of progress and readiness.
+    fn settled(&mut self, phase: String, outcome: anyhow::Result<Settled>, bounds: &Bounds<'_>) {
+        let seconds = match outcome {
+            Ok(Ok(took)) => {
+                progress(&format!("           {phase}: settled in {took:.1?}"));
+                Some(took.as_secs_f64())
+            }
+            Ok(Err(violations)) => {
+                let at_ns = Some(bounds.clock.monotonic_ns());
+                for violation in violations {
+                    let detail = format!("{phase}: {violation}");
+                    progress(&format!("           {detail}"));
+                    self.findings.push(Finding::anomaly(violation.rule.source(), detail, at_ns));
+                }
+                None
+            }
+            Err(error) => {
+                self.findings.push(Finding::doubt("harness", format!("{phase}: {error:#}")));
+                None
+            }
+        };
+        self.settlings.push(Settling { phase, seconds });
     }
 
     /// Heals a fault and returns whether its effect was seen.
@@ -271,7 +322,8 @@ fn may_end(mode: Mode) -> bool {
         | Family::Clock
         | Family::Membership
         | Family::Upgrade
-        | Family::Objstore => false,
+        | Family::Objstore
+        | Family::Bucket => false,
     }
 }
 

@@ -297,6 +297,7 @@ impl Report {
             "left_out": self.left_out.iter().map(|(m, w)| (m.name(), *w)).collect::<BTreeMap<_, _>>(),
             "mended": self.deeds.mended,
             "seconds_to_first_write_after": self.unavailability(),
+            "seconds_to_settle": self.deeds.settlings,
             "seconds_to_converge": self.converged.map(|took| took.as_secs_f64()),
             "digests": self.digests,
             "scrubs": self.scrubs,
@@ -359,19 +360,19 @@ impl Report {
         let mut text = String::new();
         if !rows.is_empty() {
             text.push_str(
-                "fault                     installed  observed  longest without a write\n",
+                "fault                         installed  observed  longest without a write\n",
             );
         }
         for (mode, (installed, observed, longest)) in rows {
             let longest = longest.map_or("-".to_owned(), |after| format!("{after:.2} s"));
-            text.push_str(&format!("{mode:<26}{installed:>9}  {observed:>8}  {longest:>23}\n"));
+            text.push_str(&format!("{mode:<30}{installed:>9}  {observed:>8}  {longest:>23}\n"));
         }
         for (mode, why) in &self.deeds.skipped {
-            text.push_str(&format!("{:<26}skipped: {why}\n", mode.name()));
+            text.push_str(&format!("{:<30}skipped: {why}\n", mode.name()));
         }
         for (mode, why) in &self.left_out {
             text.push_str(&format!(
-                "{:<26}SKIPPED, and not part of the verdict: {why}\n",
+                "{:<30}SKIPPED, and not part of the verdict: {why}\n",
                 mode.name()
             ));
         }

@@ -143,6 +143,7 @@ impl Run {
             self.report.findings.push(Finding::doubt("harness", format!("{error:#}")));
         }
         let witness = self.resolve(&troupe, watch, members(&world));
+        self.check_log_time(witness.as_ref());
         let record = Record { witness, ..troupe.dismiss()? };
         self.offline(&mut world);
         self.report.happened(&world);
@@ -166,7 +167,7 @@ impl Run {
             scratch: absolute(&self.args.out).join(WORLD),
             disk_mib: DISK_MIB,
             log_mib: self.args.log_mib,
-            shared_bucket: self.uses(Family::Objstore),
+            shared_bucket: self.uses(Family::Objstore) || self.uses(Family::Bucket),
             env: plant.map(|name| ("ALLUVIUM_PLANT".to_owned(), name.clone())).collect(),
             log_level: self.args.log_level.clone(),
             clock: Arc::clone(&self.clock),
@@ -190,12 +191,7 @@ impl Run {
     }
 
     fn addresses(&self, world: &World) -> Vec<Address> {
-        let address = |node: alluvium_world::NodeId| Address {
-            node: NodeId(u64::from(node.0)),
-            url: world.client_url(node),
-            postgres: Some(world.postgres_address(node)),
-        };
-        world.places().into_iter().map(address).collect()
+        world.places().into_iter().map(|node| Address::of(world, node)).collect()
     }
 
     /// Faults, healing, the last calls, and the power cut of all nodes.
@@ -333,6 +329,14 @@ impl Run {
             Ok(logs) => self.report.logged(&logs),
             Err(error) => self.fault("read the logs", &error),
         }
+    }
+
+    /// Log time must not follow a single wrong clock. The other clock modes may outvote the right one.
+    fn check_log_time(&mut self, witness: Option<&Witness>) {
+        let is_outvoted = |mode: &Mode| mode.family() == Family::Clock && !mode.is_half_broken();
+        let witness = witness.filter(|_| !self.args.nemesis.list.iter().any(is_outvoted));
+        let found = witness.and_then(|it| it.stamped_after(self.clock.wall_ms()));
+        self.reviews("clocks", Vec::from_iter(found));
     }
 
     fn judge(&mut self, record: Record) {

@@ -8,7 +8,8 @@ use std::time::Duration;
 use alluvium_stdx::Prng;
 use alluvium_world::{Family, Mode};
 
-/// One fault: how long it stays, and how long it is quiet afterwards.
+/// One fault: how long it stays, and how long it is quiet afterwards. A half-broken one stays until
+/// its checks have ended, which is longer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Act {
     pub(crate) mode: Mode,
@@ -28,7 +29,7 @@ const fn hold_ms(family: Family) -> (u64, u64) {
         Family::Powercut => (1_500, 3_000),
         Family::Pause => (2_000, 7_000),
         // Files are put now and then, and every mode of the store is to be met by some.
-        Family::Partition | Family::Wire | Family::Objstore => (4_000, 9_000),
+        Family::Partition | Family::Wire | Family::Objstore | Family::Bucket => (4_000, 9_000),
         Family::Membership | Family::Upgrade => (1_500, 2_000),
         Family::Bitflip | Family::FsyncFail => (2_000, 4_000),
         Family::FsyncLie

@@ -123,6 +123,14 @@ impl Witness {
         (configs, unread)
     }
 
+    /// Describes the first entry whose time is later than `time_ms`. Log time follows such an entry.
+    pub(crate) fn stamped_after(&self, time_ms: u64) -> Option<String> {
+        self.entries.iter().find_map(|(index, (_, entry))| {
+            let ahead_ms = entry.proposed_at_ms.filter(|it| time_ms < *it)? - time_ms;
+            Some(format!("the entry at index {index} is stamped {ahead_ms} ms in the future"))
+        })
+    }
+
     /// Whether nothing can be said of an index: nobody showed it, and it may be there. That is told as a gap, or as a
     /// log that was not read.
     fn is_unknown(&self, index: u64) -> bool {
@@ -284,6 +292,16 @@ mod tests {
             tag: Some(tag.to_owned()),
             index,
         }
+    }
+
+    #[test]
+    fn an_entry_from_the_future_is_named() {
+        let stamped = |index, ms| LogRecord { proposed_at_ms: Some(ms), ..record(index, "a") };
+        let mut witness = Witness::default();
+        witness.take_page(1, vec![record(1, ""), stamped(2, 90), stamped(3, 700), stamped(4, 95)]);
+        assert_eq!(witness.stamped_after(700), None);
+        let found = witness.stamped_after(100).expect("one is later");
+        assert_eq!(found, "the entry at index 3 is stamped 600 ms in the future");
     }
 
     #[test]

@@ -32,6 +32,7 @@ pub use enter::{Inside, enter};
 pub use error::Error;
 pub use fault::{FaultId, Healed, Installed, Observation};
 pub use mode::{Family, Mode};
+pub use nemesis::Impact;
 pub use served::Loss;
 pub use store::BucketReport;
 pub use world::{

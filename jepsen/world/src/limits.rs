@@ -46,6 +46,10 @@ pub const STORE_HOLD: Duration = Duration::from_secs(6);
 pub const STORE_OBJECT_BYTES: usize = 64 << 20;
 /// How long a leader is waited for when a fault needs one.
 pub const LEADER: Duration = Duration::from_secs(15);
+/// How long a cluster may take to adapt to a partition or a wrong clock.
+pub const SETTLING: Duration = Duration::from_secs(30);
+/// The same if a member loses its bucket: the 60 seconds of ADR 0104, and requests in flight then.
+pub const BUCKET_SETTLING: Duration = Duration::from_secs(75);
 /// How much a served disk keeps in memory until it is flushed.
 pub const UNFLUSHED_BYTES: usize = 64 << 20;
 

@@ -64,7 +64,7 @@ modes! {
     Partition "partition" {
         PartitionLeaderMajority "leader-majority", PartitionLeaderMinority "leader-minority",
         PartitionBridge "bridge", PartitionOnewayIn "oneway-in", PartitionOnewayOut "oneway-out",
-        PartitionRing "ring",
+        PartitionRing "ring", PartitionLeaderInbound "leader-inbound", PartitionPartial "partial",
     }
     Wire "wire" {
         WireLoss "loss", WireDupReorder "dup-reorder", WireSlow "slow", WireCorrupt "corrupt",
@@ -97,6 +97,11 @@ modes! {
     Clock "clock" {
         ClockJump "jump", ClockRate "rate", ClockMonotonicJump "monotonic-jump",
         ClockMonotonicRate "monotonic-rate",
+        ClockLeaderHoursAhead "leader-hours-ahead", ClockLeaderHoursBehind "leader-hours-behind",
+        ClockLeaderDaysAhead "leader-days-ahead", ClockLeaderDaysBehind "leader-days-behind",
+        ClockFollowerHoursAhead "follower-hours-ahead",
+        ClockFollowerHoursBehind "follower-hours-behind",
+        ClockFollowerDaysAhead "follower-days-ahead", ClockFollowerDaysBehind "follower-days-behind",
     }
     Membership "membership" {
         MembershipGrow "grow", MembershipShrink "shrink", MembershipReplace "replace",
@@ -109,10 +114,43 @@ modes! {
         ObjstoreErrors "errors", ObjstoreLost "lost-response", ObjstoreSlow "slow",
         ObjstoreAway "away", ObjstoreDamage "damage",
     }
+    Bucket "bucket" { BucketLeader "leader", BucketFollower "follower" }
     Resource "resource" { ResourceCpu "cpu", ResourceMem "mem" }
 }
 
+/// The faults after which a majority can serve, and some member is alive but impaired.
+const HALF_BROKEN: [Mode; 16] = [
+    Mode::PartitionBridge,
+    Mode::PartitionOnewayIn,
+    Mode::PartitionOnewayOut,
+    Mode::PartitionRing,
+    Mode::PartitionLeaderInbound,
+    Mode::PartitionPartial,
+    Mode::ClockLeaderHoursAhead,
+    Mode::ClockLeaderHoursBehind,
+    Mode::ClockLeaderDaysAhead,
+    Mode::ClockLeaderDaysBehind,
+    Mode::ClockFollowerHoursAhead,
+    Mode::ClockFollowerHoursBehind,
+    Mode::ClockFollowerDaysAhead,
+    Mode::ClockFollowerDaysBehind,
+    Mode::BucketLeader,
+    Mode::BucketFollower,
+];
+
 impl Mode {
+    /// Whether progress and readiness are checked while it is in place: see [`Impact`](crate::Impact).
+    #[must_use]
+    pub fn is_half_broken(self) -> bool {
+        HALF_BROKEN.contains(&self)
+    }
+
+    /// Whether it needs at least five nodes.
+    #[must_use]
+    pub const fn needs_five_nodes(self) -> bool {
+        matches!(self, Self::PartitionRing | Self::PartitionPartial)
+    }
+
     /// Whether it needs the program of an earlier version.
     #[must_use]
     pub const fn needs_previous(self) -> bool {
@@ -125,7 +163,7 @@ impl Mode {
         matches!(self.family(), Family::Device)
     }
 
-    /// Reads a list such as `kill,pause/leader` or `all`: names of families and modes with commas between.
+    /// Reads a list such as `kill,pause/leader`: families, modes, `half-broken` or `all`.
     ///
     /// # Errors
     /// [`Error::NoSuchMode`] for a name that is neither.
@@ -135,6 +173,7 @@ impl Mode {
             let family = Family::ALL.iter().find(|family| family.name() == name);
             match (name, family) {
                 ("all", _) => modes.extend_from_slice(Self::ALL),
+                ("half-broken", _) => modes.extend(HALF_BROKEN),
                 (_, Some(family)) => modes.extend_from_slice(family.modes()),
                 (_, None) => modes.push(name.parse()?),
             }
@@ -176,7 +215,7 @@ mod tests {
             assert_eq!(mode.name().parse::<Mode>().unwrap(), *mode);
             assert!(mode.family().modes().contains(mode), "{mode}");
         }
-        assert_eq!((Family::ALL.len(), Mode::ALL.len()), (18, 69));
+        assert_eq!((Family::ALL.len(), Mode::ALL.len()), (19, 81));
     }
 
     #[test]
@@ -188,6 +227,7 @@ mod tests {
         check("pause", &[Mode::PauseLeader, Mode::PauseFollower]);
         check("pause/leader, pause", &[Mode::PauseLeader, Mode::PauseFollower]);
         check("all,kill", Mode::ALL);
+        check("half-broken,bucket", &super::HALF_BROKEN);
         let refused = Mode::parse_list("kill/nobody").unwrap_err().to_string();
         assert_eq!(refused, "no fault is called `kill/nobody`");
     }

@@ -14,6 +14,7 @@ mod bitflip;
 mod calls;
 mod clocks;
 mod disks;
+mod impact;
 mod links;
 mod membership;
 mod objstore;
@@ -26,6 +27,7 @@ mod wal;
 
 pub(crate) use bitflip::every_file;
 use calls::After;
+pub use impact::Impact;
 use strace::Tracer;
 
 use crate::error::Error;
@@ -187,6 +189,7 @@ impl World {
             Family::Upgrade => self.install_upgrade(mode),
             Family::Resource => self.install_on_resources(mode),
             Family::Objstore => self.install_on_store(mode),
+            Family::Bucket => self.install_on_bucket_link(mode),
         };
         let done = match done {
             Ok(done) => done,

@@ -31,6 +31,9 @@ use switch::{Order, Switch};
 /// The last byte of the address of the harness itself, where clients are.
 pub const CLIENTS: u8 = 100;
 
+/// The port on which a node accepts connections from other nodes.
+pub(crate) const PEER_PORT: u16 = 7172;
+
 /// Returns the address of an end of the network.
 #[must_use]
 pub const fn address(end: u8) -> Ipv4Addr {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Done, Undo, Undone, names};
+use super::{Done, Undo, Undone, names, not_now};
 use crate::command::sleep;
 use crate::error::Error;
 use crate::fault::Observation;
@@ -16,6 +16,9 @@ use crate::world::{NodeId, World};
 
 /// How far a wall clock jumps.
 const JUMP_MS: i64 = 3_600_000;
+/// How far the clock of a single outlier jumps.
+const HOURS_MS: i64 = 8 * 3_600_000;
+const DAYS_MS: i64 = 40 * 24 * 3_600_000;
 /// How far a monotonic clock jumps: beyond every timeout of the cluster and of its clients.
 const STEADY_JUMP_MS: i64 = 60_000;
 /// How far the probe may be from what was set.
@@ -48,8 +51,50 @@ const fn wrong(mode: Mode, is_forward: bool) -> Wrong {
     Wrong { dial, ahead_ms, rate_ppm }
 }
 
+/// A jump of one member's wall clock.
+struct Outlier {
+    is_leader: bool,
+    ahead_ms: i64,
+}
+
+const fn outlier(mode: Mode) -> Option<Outlier> {
+    let (is_leader, ahead_ms) = match mode {
+        Mode::ClockLeaderHoursAhead => (true, HOURS_MS),
+        Mode::ClockLeaderHoursBehind => (true, -HOURS_MS),
+        Mode::ClockLeaderDaysAhead => (true, DAYS_MS),
+        Mode::ClockLeaderDaysBehind => (true, -DAYS_MS),
+        Mode::ClockFollowerHoursAhead => (false, HOURS_MS),
+        Mode::ClockFollowerHoursBehind => (false, -HOURS_MS),
+        Mode::ClockFollowerDaysAhead => (false, DAYS_MS),
+        Mode::ClockFollowerDaysBehind => (false, -DAYS_MS),
+        _ => return None,
+    };
+    Some(Outlier { is_leader, ahead_ms })
+}
+
 impl World {
+    fn install_outlier(&mut self, mode: Mode, outlier: &Outlier) -> Result<Done, Error> {
+        if self.node_ids().len() < 3 {
+            return Err(not_now(mode, "fewer than three nodes run"));
+        }
+        let node = self.target(mode, outlier.is_leader)?;
+        let (dial, ahead_ms) = (Dial::Wall, outlier.ahead_ms);
+        self.node(node).page.bend(dial, ahead_ms, TRUE_RATE_PPM)?;
+        let wrong = Wrong { dial, ahead_ms, rate_ppm: TRUE_RATE_PPM };
+        let (is_off, probe) = self.probe_wall(node, wrong)?;
+        let before = self.readings(&[node], dial)?;
+        Ok(Done {
+            nodes: vec![node],
+            detail: format!("{node}: {dial} time {ahead_ms} ms ahead"),
+            observation: Observation::of(is_off, probe),
+            undo: Undo::Clocks { nodes: vec![node], dial, before },
+        })
+    }
+
     pub(super) fn install_on_clocks(&mut self, mode: Mode) -> Result<Done, Error> {
+        if let Some(outlier) = outlier(mode) {
+            return self.install_outlier(mode, &outlier);
+        }
         let (leader, others) = self.cast(mode)?;
         // The leader stamps entries, so its clock is among them; one way or the other for each.
         let other = others.first().copied();

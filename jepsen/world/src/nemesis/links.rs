@@ -1,5 +1,5 @@
-//! `partition` and `wire`: links that are cut, or treat packets badly. Only links between nodes: clients reach every
-//! node that runs.
+//! `partition`, `wire` and `bucket`: links that are cut, or treat packets badly. Only links between nodes, or between
+//! one node and the store: clients reach every node that runs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,8 @@ use super::{Done, Undo, Undone, majority, names, not_now};
 use crate::error::Error;
 use crate::fault::Observation;
 use crate::mode::Mode;
-use crate::wire::{Counters, Link, Rule};
+use crate::store;
+use crate::wire::{Counters, Link, PEER_PORT, Rule};
 use crate::world::{NodeId, World};
 
 /// What a partition does, in words, and the directed links that it cuts.
@@ -20,27 +21,48 @@ impl World {
         if others.len() < 2 {
             return Err(not_now(mode, "fewer than three nodes run"));
         }
-        if mode == Mode::PartitionRing && others.len() < 4 {
-            return Err(not_now(mode, "fewer than five nodes run: each would see all others"));
+        if mode.needs_five_nodes() && others.len() < 4 {
+            return Err(not_now(mode, "fewer than five nodes run"));
         }
         let mut nodes = vec![leader];
         nodes.extend(&others);
         let (detail, links, rule) = match partition(mode, leader, &others) {
+            Some((detail, links)) if mode == Mode::PartitionLeaderInbound => {
+                (detail, links, Rule { cut_port: Some(PEER_PORT), ..Rule::default() })
+            }
             Some((detail, links)) => (detail, links, Rule { cut: true, ..Rule::default() }),
             None => {
                 let (detail, rule) = self.wire_rule(mode);
                 (detail, every_link(&nodes), rule)
             }
         };
+        Ok(self.impair(nodes, detail, links, rule))
+    }
+
+    /// Keeps one member from the store: its packets are dropped, or its connections are reset.
+    pub(super) fn install_on_bucket_link(&mut self, mode: Mode) -> Result<Done, Error> {
+        if self.store.is_none() {
+            let reason = "the nodes were started without a shared bucket".to_owned();
+            return Err(Error::NotOffered { mode, reason });
+        }
+        if self.node_ids().len() < 3 {
+            return Err(not_now(mode, "fewer than three nodes run"));
+        }
+        let node = self.target(mode, mode == Mode::BucketLeader)?;
+        let (how, rule) = match self.prng.one_in(2) {
+            true => ("dropped", Rule { cut: true, ..Rule::default() }),
+            false => ("reset", Rule { reset_permille: 1_000, ..Rule::default() }),
+        };
+        let detail = format!("the requests of {node} to the store are {how}");
+        Ok(self.impair(vec![node], detail, vec![(node.0, store::END)], rule))
+    }
+
+    fn impair(&self, nodes: Vec<NodeId>, detail: String, links: Vec<Link>, rule: Rule) -> Done {
         let before = self.wire.counters();
         self.apply_links(&links, rule);
         let why = "no packet was offered since; asked again at the healing".to_owned();
-        Ok(Done {
-            nodes,
-            detail,
-            observation: Observation::Indeterminate { why },
-            undo: Undo::Links { links, rule, before },
-        })
+        let observation = Observation::Indeterminate { why };
+        Done { nodes, detail, observation, undo: Undo::Links { links, rule, before } }
     }
 
     /// Returns the rule of a mode of `wire`, with its numbers drawn by chance.
@@ -84,6 +106,7 @@ impl World {
             Mode::WireSlow => sum.delayed > 0,
             Mode::WireCorrupt => sum.corrupted > 0,
             Mode::WireReset => sum.reset > 0,
+            Mode::BucketLeader | Mode::BucketFollower => sum.cut + sum.reset > 0,
             // Two followers have nothing to say to each other, but each of both sides has been refused something.
             _ => {
                 let is_cut = |link: &&Link| since(link).cut > 0;
@@ -151,9 +174,30 @@ fn partition(mode: Mode, leader: NodeId, others: &[NodeId]) -> Option<Cut> {
             let links = to_leader.map(|(other, leader)| (leader, other)).collect();
             Some((format!("nothing goes from {leader}"), links))
         }
+        Mode::PartitionLeaderInbound => {
+            Some((format!("no node can connect to {leader}"), to_leader.collect()))
+        }
         Mode::PartitionRing => Some(ring(leader, others)),
+        Mode::PartitionPartial => partial(leader, others),
         _ => None,
     }
+}
+
+/// Splits the followers into the majority that `partition/partial` leaves connected, and the rest.
+pub(super) fn partial_sides(followers: &[NodeId]) -> (&[NodeId], &[NodeId]) {
+    followers.split_at(majority(followers.len() + 1))
+}
+
+/// The leader reaches one member of a connected majority. The remaining nodes reach nobody.
+fn partial(leader: NodeId, others: &[NodeId]) -> Option<Cut> {
+    let (connected, isolated) = partial_sides(others);
+    let contact = *connected.first()?;
+    let nodes: Vec<NodeId> = others.iter().copied().chain([leader]).collect();
+    let whole = [every_link(connected), between(&[leader], &[contact])].concat();
+    let links = every_link(&nodes).into_iter().filter(|link| !whole.contains(link)).collect();
+    let (connected, isolated) = (names(connected), names(isolated));
+    let detail = format!("{leader} leads and reaches {contact} of [{connected}] | [{isolated}]");
+    Some((detail, links))
 }
 
 /// Every node sees a majority, and no two see the same one: each reaches only its neighbours on a ring.
@@ -194,6 +238,14 @@ mod tests {
         assert_eq!(cut(Mode::PartitionRing, 3), [], "a ring of three cuts nothing");
         assert_eq!(cut(Mode::PartitionLeaderMajority, 5).len(), 2 * 3 * 2);
         assert_eq!(cut(Mode::PartitionBridge, 5).len(), 2 * 2 * 2);
+    }
+
+    #[test]
+    fn a_partial_partition_leaves_the_leader_one_voter_of_a_connected_majority() {
+        let links = cut(Mode::PartitionPartial, 5);
+        let all = every_link(&[1, 2, 3, 4, 5].map(NodeId));
+        let whole: Vec<Link> = all.into_iter().filter(|link| !links.contains(link)).collect();
+        assert_eq!(whole, [(1, 2), (2, 1), (2, 3), (2, 4), (3, 2), (3, 4), (4, 2), (4, 3)]);
     }
 
     #[test]

@@ -21,6 +21,8 @@ pub type Link = (u8, u8);
 pub struct Rule {
     /// Nothing passes.
     pub cut: bool,
+    /// No TCP segment to this port passes. Connections that the other end opened still work.
+    pub cut_port: Option<u16>,
     /// How many of a thousand packets are lost.
     pub loss_permille: u64,
     /// How many of a thousand packets come twice.
@@ -47,6 +49,7 @@ impl Rule {
         };
         Self {
             cut: self.cut || other.cut,
+            cut_port: self.cut_port.or(other.cut_port),
             loss_permille: self.loss_permille.max(other.loss_permille),
             duplicate_permille: self.duplicate_permille.max(other.duplicate_permille),
             delay: self.delay.max(other.delay),
@@ -181,7 +184,8 @@ impl Links {
         let prng = &mut self.prng;
         let mut falls = |permille: u64| permille > 0 && prng.below(1_000) < permille;
         let has_payload = packet::payload_len(packet) > 0;
-        if rule.cut {
+        if rule.cut || rule.cut_port.is_some_and(|it| packet::destination_port(packet) == Some(it))
+        {
             state.counters.cut += 1;
             decided.push(Decision::Cut);
             return None;
@@ -325,6 +329,13 @@ mod tests {
         let (mut links, arrived, _) = arrivals(Rule { cut: true, ..Rule::default() }, 10);
         assert_eq!((arrived.len(), links.counters()[&(1, 2)].cut), (0, 10));
         assert_eq!(links.offer(&mut tcp(2, 1, b"x"), 0, &mut Vec::new()), Some(1));
+    }
+
+    #[test]
+    fn a_cut_port_stops_only_the_segments_to_it() {
+        let arrived = |port| count(Rule { cut_port: Some(port), ..Rule::default() }).1;
+        // The segments go from port 7172 to port 36865.
+        assert_eq!([36_865, 7_172].map(arrived), [0, 1_000]);
     }
 
     #[test]

@@ -41,6 +41,12 @@ pub(crate) fn payload_len(packet: &[u8]) -> usize {
     segment(packet).map_or(0, |segment| packet.len() - segment.payload)
 }
 
+/// Returns the destination port of a TCP segment.
+pub(crate) fn destination_port(packet: &[u8]) -> Option<u16> {
+    let port = packet.get(segment(packet)?.header + 2..)?.first_chunk()?;
+    Some(u16::from_be_bytes(*port))
+}
+
 /// Flips one bit of a TCP segment's payload and repairs the checksum, so that only what is above TCP can tell. Says
 /// whether there was a payload.
 pub(crate) fn corrupt(packet: &mut [u8], chance: u64) -> bool {

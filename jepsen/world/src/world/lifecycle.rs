@@ -12,7 +12,7 @@ use crate::limits;
 use crate::mode::Family;
 use crate::node::{Launch, NodeProcess, Version, ending};
 use crate::served::Loss;
-use crate::wire;
+use crate::wire::{self, PEER_PORT};
 
 /// Segments so short that several are closed within a minute.
 const SEGMENT: &str = "1MiB";
@@ -85,7 +85,7 @@ impl World {
             "--data-dir".to_owned(),
             node.disk.node_dir().to_string_lossy().into_owned(),
             "--peer".to_owned(),
-            format!("{}:7172", wire::address(place.0)),
+            format!("{}:{PEER_PORT}", wire::address(place.0)),
             "--peer-ca".to_owned(),
             file("ca.crt".to_owned()),
             "--peer-cert".to_owned(),
@@ -96,7 +96,7 @@ impl World {
         // A directory that is not new joins nothing, so the flags may stay.
         let others = self.node_ids().into_iter().filter(|other| joins && *other != place);
         for other in others {
-            words.extend(["--join".to_owned(), format!("{}:7172", wire::address(other.0))]);
+            words.extend(["--join".to_owned(), format!("{}:{PEER_PORT}", wire::address(other.0))]);
         }
         words
     }
