@@ -1,4 +1,4 @@
-"""moto's S3 server with atomic requests. As a script, it takes the arguments of `moto.server`.
+"""moto's S3 server with atomic requests.
 
 moto has no locks: a listing fails with status 500 if an object is deleted while it runs.
 """
@@ -7,7 +7,7 @@ from io import BytesIO
 from threading import Lock
 
 from moto.moto_server.werkzeug_app import DomainDispatcherApplication
-from moto.server import ThreadedMotoServer, main
+from moto.server import ThreadedMotoServer
 from werkzeug.wsgi import get_input_stream
 
 __all__ = ["ThreadedMotoServer"]
@@ -23,6 +23,3 @@ def _dispatch_atomically(application, environ, start_response):
 
 
 DomainDispatcherApplication.__call__ = _dispatch_atomically
-
-if __name__ == "__main__":
-    main()

@@ -5,6 +5,7 @@ from contextlib import ExitStack
 from http.server import ThreadingHTTPServer
 
 import pytest
+from s3_server import KEYS, S3Server
 from support import Server
 
 
@@ -16,7 +17,20 @@ def stack():
 
 @pytest.fixture
 def serve(stack):
-    return lambda *flags, **options: stack.enter_context(Server(*flags, **options))
+    def start(*flags, **options):
+        server = Server(*flags, **options)
+        server.env |= KEYS
+        return stack.enter_context(server)
+
+    return start
+
+
+@pytest.fixture
+def s3_server(stack):
+    """An S3 server with the empty bucket `lake`."""
+    server = stack.enter_context(S3Server())
+    assert server.request("PUT", "/lake")[0] == 200
+    return server
 
 
 @pytest.fixture

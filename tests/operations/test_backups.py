@@ -1,10 +1,10 @@
 """Backup retention, the restore of one table, and an unreliable S3."""
 
-import http.client
 import os
 import time
 from http.server import BaseHTTPRequestHandler
 
+from s3_server import KEYS
 from support import wait_for
 
 FILL = "CREATE TABLE {} AS SELECT md5(value::text) AS s FROM range({})"
@@ -81,19 +81,8 @@ def test_a_schedule_prunes_and_raises_an_alarm_when_it_stops(serve):
     wait_for(node.alarms, set())
 
 
-def test_a_locked_bucket_with_outages_and_a_link_that_breaks_long_responses(serve, mock, stack):
-    from atomic_moto import ThreadedMotoServer
-
-    store = ThreadedMotoServer("127.0.0.1", 0)
-    store.start()
-    stack.callback(store.stop)
+def test_a_locked_bucket_with_outages_and_a_link_that_breaks_long_responses(serve, mock, s3_server):
     faults = {"PUT": [409] + [503] * 9, "GET": [503] * 9 + [409]}
-
-    def forward(*request):
-        connection = http.client.HTTPConnection(*store.get_host_and_port())
-        connection.request(*request)
-        reply = connection.getresponse()
-        return reply.status, reply.getheaders(), reply.read()
 
     class Proxy(BaseHTTPRequestHandler):
         def respond(self):
@@ -103,7 +92,7 @@ def test_a_locked_bucket_with_outages_and_a_link_that_breaks_long_responses(serv
             elif faults.get(self.command) and "/content/" in self.path:
                 code, headers, body = faults[self.command].pop(), [], b""
             else:
-                code, headers, body = forward(self.command, self.path, body, self.headers)
+                code, headers, body = s3_server.forward(self.command, self.path, body, self.headers)
             if len(body) < 600000:
                 self.send_response_only(code)
                 for header in headers:
@@ -113,13 +102,12 @@ def test_a_locked_bucket_with_outages_and_a_link_that_breaks_long_responses(serv
 
     for method in ("GET", "HEAD", "PUT", "POST", "DELETE"):
         setattr(Proxy, f"do_{method}", Proxy.respond)
-    assert forward("PUT", "/backups")[0] == 200
     node = serve()
     keys = node.directory / "keys"
-    keys.write_text("AWS_ACCESS_KEY_ID=dummy\nAWS_SECRET_ACCESS_KEY=dummy\n")
+    keys.write_text("".join(f"{name}={value}\n" for name, value in KEYS.items()))
     # As Kubernetes mounts a Secret.
     keys.chmod(0o440)
-    location = ["s3://backups/b", "--endpoint", mock(Proxy), "--allow-http", "--key-file", "keys"]
+    location = ["s3://lake/b", "--endpoint", mock(Proxy), "--allow-http", "--key-file", "keys"]
     node.sql(FILL.format("t", 100000))
     node.cli("seal", "t")
     node.cli("backup", "create", *location)

@@ -1,14 +1,13 @@
 """A load of a folder takes every data file, or names those that it leaves out."""
 
 import io
-import os
 import subprocess
 
 import boto3
 import pyarrow
 import pyarrow.parquet
 import pytest
-from atomic_moto import ThreadedMotoServer
+from s3_server import KEYS
 from support import Server
 
 
@@ -57,21 +56,15 @@ def local(tmp_path):
 
 
 @pytest.fixture
-def s3(server, stack):
-    store = ThreadedMotoServer("127.0.0.1", 0, verbose=False)
-    store.start()
-    stack.callback(store.stop)
-    endpoint = f"http://127.0.0.1:{store.get_host_and_port()[1]}"
-    server.env |= {"AWS_ENDPOINT": endpoint, "AWS_ALLOW_HTTP": "true", "AWS_REGION": "us-east-1"}
-    keys = {"aws_access_key_id": "dummy", "aws_secret_access_key": "dummy"}
-    client = boto3.client("s3", "us-east-1", endpoint_url=endpoint, **keys)
-    bucket = os.urandom(8).hex()
-    client.create_bucket(Bucket=bucket)
+def s3(server, s3_server):
+    server.env |= KEYS | {"AWS_ENDPOINT": s3_server.url, "AWS_ALLOW_HTTP": "true"}
+    keys = {name.lower(): value for name, value in KEYS.items()}
+    client = boto3.client("s3", "us-east-1", endpoint_url=s3_server.url, **keys)
 
     def put(files):
         for name, content in files.items():
-            client.put_object(Bucket=bucket, Key=f"in/{name}", Body=content)
-        return f"s3://{bucket}/in"
+            client.put_object(Bucket="lake", Key=f"in/{name}", Body=content)
+        return "s3://lake/in"
 
     return put
 

@@ -1,14 +1,14 @@
 """Files by reference, the disk cache and query nodes, against an S3 server."""
 
-import http.client
+import ssl
+import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from http.server import BaseHTTPRequestHandler
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
 import psycopg
 import pytest
-from atomic_moto import ThreadedMotoServer
 from support import wait_for
 
 FLAGS = "--answer-cache=0", "--heartbeat=400ms", "--delta-lake=off"
@@ -19,18 +19,9 @@ LOADED = [(ROWS, sum(range(ROWS)), 1008)]
 
 
 @pytest.fixture
-def store(mock, stack):
+def store(mock, s3_server):
     """Records the requests for data files. `on_put` may block one, or return a status for it."""
-    server = ThreadedMotoServer("127.0.0.1", 0, verbose=False)
-    server.start()
-    stack.callback(server.stop)
     store = SimpleNamespace(requests=[], writers=set(), on_put=lambda: None)
-
-    def forward(*request):
-        connection = http.client.HTTPConnection(*server.get_host_and_port())
-        connection.request(*request)
-        reply = connection.getresponse()
-        return reply.status, reply.getheaders(), reply.read()
 
     class Proxy(BaseHTTPRequestHandler):
         def respond(self):
@@ -38,10 +29,10 @@ def store(mock, stack):
             if self.path.endswith(".parquet"):
                 store.requests.append(self.command)
                 if self.command == "PUT":
-                    store.writers.add(self.headers["Authorization"].split("/")[0])
+                    store.writers.add(self.headers["User-Agent"])
                     code = store.on_put()
             request = self.command, self.path, body, self.headers
-            code, headers, body = (code, [], b"") if code else forward(*request)
+            code, headers, body = (code, [], b"") if code else s3_server.forward(*request)
             self.send_response_only(code)
             for header in headers:
                 self.send_header(*header)
@@ -50,10 +41,8 @@ def store(mock, stack):
 
     for method in ("GET", "HEAD", "PUT", "POST", "DELETE"):
         setattr(Proxy, f"do_{method}", Proxy.respond)
-    forward("POST", "/moto-api/reset")
-    assert forward("PUT", "/lake")[0] == 200
-    store.url = mock(Proxy)
-    store.files = lambda: forward("GET", "/lake?list-type=2")[2].count(b".parquet<")
+    store.url, store.handler = mock(Proxy), Proxy
+    store.files = lambda: s3_server.request("GET", "/lake?list-type=2")[2].count(b".parquet<")
     return store
 
 
@@ -231,7 +220,7 @@ def test_a_query_node_joins_without_reads_and_blocks_deletion_only_for_a_time(se
 def test_followers_compact_and_the_leader_replaces_a_dead_one(serve, store):
     first = serve(*FLAGS, peer=True)
     second, third = (
-        serve(*FLAGS, peer=True, first=first, prefix=["env", f"AWS_ACCESS_KEY_ID=dummy{it}"])
+        serve(*FLAGS, peer=True, first=first, prefix=["env", f"AWS_USER_AGENT=node{it}"])
         for it in (2, 3)
     )
     first.await_voters()
@@ -248,6 +237,47 @@ def test_followers_compact_and_the_leader_replaces_a_dead_one(serve, store):
     for _ in range(8):
         compact()
     assert second.rows("SELECT count(*) FROM t") == [(len(list(keys)),)]
+
+
+def make_certificates(directory):
+    """Makes two authorities, each in a directory, and a server certificate that `ours` signs."""
+
+    def issue(name, *words):
+        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
+        files = "-keyout", f"{name.split('/')[0]}.key", "-out", f"{name}.pem"
+        subprocess.run([*command.split(), *files, *words], cwd=directory, check=True)
+
+    for name in ("ours", "other"):
+        (directory / name).mkdir()
+        issue(f"{name}/ca", "-subj", f"/CN={name}")
+        subprocess.run(["openssl", "rehash", directory / name], check=True)
+    extensions = "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"
+    issue("server", "-subj", "/CN=store", "-CA", "ours/ca.pem", "-CAkey", "ours.key", *extensions)
+
+
+@pytest.mark.parametrize("variable, file", [("SSL_CERT_FILE", "ca.pem"), ("SSL_CERT_DIR", "")])
+def test_the_s3_client_uses_the_trust_store(serve, store, stack, tmp_path, variable, file):
+    make_certificates(tmp_path)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "server.pem", tmp_path / "server.key")
+    server = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), store.handler))
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    stack.callback(server.shutdown)
+    endpoint = f"https://127.0.0.1:{server.server_port}"
+    add = "bucket", "add", "lake", "s3://lake", "--endpoint", endpoint
+
+    def trusting(authority):
+        return serve(*FLAGS, prefix=["env", f"{variable}={tmp_path / authority / file}"])
+
+    for node in serve(*FLAGS), trusting("other"):
+        assert "UnknownIssuer" in node.failure(*add)
+    node = trusting("ours")
+    node.cli(*add)
+    node.sql("CREATE TABLE t WITH (bucket = 'lake') AS SELECT 7 AS id")
+    node.cli("seal", "t")
+    assert node.rows("SELECT id FROM t WHERE id % 2 = 1") == [(7,)]
+    assert {"PUT", "GET"} <= set(store.requests)
 
 
 def test_a_failed_read_names_the_file_without_internal_wrappers(serve, tmp_path):

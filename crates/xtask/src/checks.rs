@@ -11,7 +11,7 @@ use anyhow::{Result, ensure};
 use crate::commands::{self, BENCH_PEERS};
 use crate::steps::Steps;
 use crate::{
-    binary, child, console, deny, dist, jepsen, lints, node, plants, previous, python, setup,
+    binary, child, conda, console, deny, dist, jepsen, lints, node, plants, previous, python, setup,
 };
 
 /// How much a run tests.
@@ -32,6 +32,17 @@ const SWEEPS: [(&str, &str, &str); 4] = [
     // Of the differential test; each runs in four layouts.
     ("ALLUVIUM_SQL_STATEMENTS", "50", "300"),
 ];
+
+/// The S3 server of the bucket tests in `--all`. Without its variable, they use a mock.
+const MINIO: conda::Program = conda::Program {
+    name: "minio-server",
+    binary: "minio",
+    version: "2025.01.20.14.49.07",
+    build: "*",
+    companions: &[],
+    reason: "the bucket tests run on a real S3 server",
+    variable: "ALLUVIUM_TEST_MINIO",
+};
 
 /// Installs what is missing, then runs every check and the tests. Other arguments go to nextest.
 pub(crate) fn test(args: &[String]) -> Result<()> {
@@ -67,6 +78,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
     // These inject faults by the clock, and run alone.
     steps.run("jepsen", || jepsen::short_run(extent));
     if is_all {
+        steps.run("jepsen: progress and readiness", jepsen::half_broken_runs);
         steps.run("injected bugs: simulator and jepsen", jepsen::prove);
     }
     steps.conclude("test")
@@ -125,6 +137,9 @@ fn nextest(extent: Extent, python: &Path, args: &[String]) -> Result<Command> {
     let mut tests =
         binary::test_cargo(&["nextest", "run", "--profile", profile, "--no-tests=fail"], extent)?;
     tests.args(args).env("ALLUVIUM_PYTHON", python).env(node::VARIABLE, node::program()?);
+    if extent == Extent::All {
+        tests.env(MINIO.variable, MINIO.install()?);
+    }
     if extent == Extent::All && selects_upgrade_tests(args)? {
         tests.env("ALLUVIUM_RELEASED_BINARIES", previous::released()?);
     }

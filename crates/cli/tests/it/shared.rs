@@ -1,60 +1,51 @@
 //! A bucket that all servers share, at a server of S3 that is not ours.
 
+use std::cell::RefCell;
 use std::ffi::OsStr;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
+use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::json;
 
 use crate::cluster::{Dev, send};
 use crate::support::{CITIES, Lake, REGISTER, cities, program};
 
-/// moto's server, as `cargo xtask test` installs it.
+/// The server of `tests/operations/s3_server.py`: MinIO in `cargo xtask test --all`, else moto.
 pub(crate) struct Moto {
     child: Child,
+    responses: RefCell<Lines<BufReader<ChildStdout>>>,
     pub(crate) address: String,
 }
 
 impl Moto {
-    #[expect(clippy::disallowed_methods, reason = "a thread of the test")]
     pub(crate) fn start() -> Self {
-        let interpreter = std::env::var("ALLUVIUM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
-        let mut command = Command::new(&interpreter);
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/operations/atomic_moto.py");
-        command.args([script, "-H", "127.0.0.1", "-p", "0"]);
-        command.env("NO_COLOR", "1").stdin(Stdio::null()).stdout(Stdio::null());
-        let mut child = command.stderr(Stdio::piped()).spawn().expect("it starts");
-        let mut err = BufReader::new(child.stderr.take().expect("piped"));
-        let mut said = String::new();
-        let address = loop {
-            let read = err.read_line(&mut said).expect("it says something");
-            assert_ne!(
-                read, 0,
-                "{interpreter} has no moto; `cargo xtask test` installs it: {said}"
-            );
-            if let Some((_, address)) = said.rsplit_once("Running on http://") {
-                break address.trim().to_owned();
-            }
-        };
-        // It writes a line for each request: a full pipe would stop it.
-        std::thread::spawn(move || err.lines().for_each(drop));
-        Self { child, address }
+        Self::start_with(|command| command)
     }
 
-    /// Makes one request, and returns what was answered.
-    #[expect(clippy::disallowed_methods, reason = "a client of the test")]
+    /// Starts the mock, which accepts any credentials.
+    fn start_mock() -> Self {
+        Self::start_with(|command| command.env_remove("ALLUVIUM_TEST_MINIO"))
+    }
+
+    fn start_with(configure: impl FnOnce(&mut Command) -> &mut Command) -> Self {
+        let interpreter = std::env::var("ALLUVIUM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
+        let mut command = Command::new(interpreter);
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/operations/s3_server.py");
+        command.args(["-B", script]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = configure(&mut command).spawn().expect("it starts");
+        let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
+        let address = lines.next().expect("`cargo xtask test` installs it").expect("a line");
+        Self { child, responses: RefCell::new(lines), address }
+    }
+
+    /// Sends a signed request, and returns the response.
     pub(crate) fn ask(&self, method: &str, path: &str) -> String {
-        let mut stream = TcpStream::connect(&self.address).expect("it listens");
-        let host = &self.address;
-        write!(stream, "{method} {path} HTTP/1.0\r\nHost: {host}\r\nContent-Length: 0\r\n\r\n")
-            .expect("it reads");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("it answers");
-        assert!(answer.contains(" 200 "), "{answer}");
-        answer
+        writeln!(self.child.stdin.as_ref().expect("piped"), "{method} {path}").expect("it reads");
+        let response = self.responses.borrow_mut().next().expect("it runs").expect("a line");
+        assert!(response.starts_with("200 "), "{response}");
+        response
     }
 
     /// Returns the keys of the data files.
@@ -69,7 +60,7 @@ impl Moto {
 
 impl Drop for Moto {
     fn drop(&mut self) {
-        drop(self.child.kill());
+        // This closes its input, which stops it.
         drop(self.child.wait());
     }
 }
@@ -172,7 +163,7 @@ fn a_bucket_that_is_written_wrongly_is_refused_and_no_key_is_shown() {
 
 #[test]
 fn museum_m17_no_key_and_no_password_is_in_a_log_an_answer_or_the_data_directory() {
-    let moto = Moto::start();
+    let moto = Moto::start_mock();
     moto.ask("PUT", "/lake");
     let mut lake = Lake::embedded();
     lake.start_server_with(&["--log-level", "debug"]);

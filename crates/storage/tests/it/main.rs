@@ -1,4 +1,4 @@
-//! Tests of the S3 client against a mock server on a loopback address.
+//! Tests of the S3 client against servers on a loopback address.
 
 mod deletes;
 mod listings;
@@ -8,3 +8,4 @@ mod prefixes;
 mod reads;
 mod server;
 mod settings;
+mod slow;
