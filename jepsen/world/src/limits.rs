@@ -48,8 +48,8 @@ pub const STORE_OBJECT_BYTES: usize = 64 << 20;
 pub const LEADER: Duration = Duration::from_secs(15);
 /// How long a cluster may take to adapt to a partition or a wrong clock.
 pub const SETTLING: Duration = Duration::from_secs(30);
-/// The same if a member loses its bucket: the 60 seconds of ADR 0104, and requests in flight then.
-pub const BUCKET_SETTLING: Duration = Duration::from_secs(75);
+/// The same if a member loses its bucket: the 60 seconds of ADR 0104 come first.
+pub const BUCKET_SETTLING: Duration = SETTLING.saturating_add(Duration::from_secs(60));
 /// How much a served disk keeps in memory until it is flushed.
 pub const UNFLUSHED_BYTES: usize = 64 << 20;
 

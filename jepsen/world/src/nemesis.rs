@@ -207,7 +207,10 @@ impl World {
         self.next_fault += 1;
         let what = What::Did(mode.family());
         let mut trouble = Trouble::new(what, done.nodes.clone(), begun_ns, Until::Healed(id));
-        if let Undo::Links { links, .. } = &done.undo {
+        // A member without its bucket transfers leadership, which involves its other links too.
+        if let Undo::Links { links, .. } = &done.undo
+            && mode.family() != Family::Bucket
+        {
             trouble.links.clone_from(links);
         }
         self.troubles.begin(trouble);

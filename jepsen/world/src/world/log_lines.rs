@@ -332,6 +332,11 @@ const OURS: &[Allowed] = &[
         "it transfers leadership",
     ),
     allowed(
+        "this leader has no quorum, and is quiet",
+        (Cluster, ANY_LOSS),
+        "it stops sending to the members that it still reaches, because it lost the others",
+    ),
+    allowed(
         "this leader cannot reach a bucket that other members reach",
         (Here, &[Did(Family::Bucket), Did(Family::Clock)]),
         "it transfers leadership; S3 refuses a request that a wrong clock signed",
