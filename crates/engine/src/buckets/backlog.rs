@@ -14,7 +14,7 @@ use crate::buckets::blobs::places;
 use crate::error::Error;
 use crate::store::bucket_registry::BucketRegistry;
 
-/// The most objects that a scrape of the metrics counts again.
+/// The most objects for which a scrape of the metrics counts a known backlog again.
 #[cfg(not(simulation))]
 const SCRAPED_OBJECTS_MAX: u64 = 10_000;
 
@@ -37,20 +37,27 @@ pub(super) enum Content {
 #[cfg(not(simulation))]
 pub(crate) fn current(buckets: &BucketRegistry) -> Option<Copies> {
     let noted = buckets.copies()?;
-    let copies = match count(buckets, &noted.bucket) {
-        Ok((copies, _)) => copies,
-        Err(error) => {
-            return Some(Copies { problem: Some(crate::error::error_chain(&error)), ..noted });
-        }
-    };
-    let behind_ms = if copies.missing == 0 { 0 } else { noted.behind_ms };
-    Some(Copies { behind_ms, problem: noted.problem, ..copies })
+    let counted = recount(buckets, &noted);
+    let problem = |error| Some(crate::error::error_chain(&error));
+    Some(counted.unwrap_or_else(|error| Copies { problem: problem(error), ..noted }))
 }
 
-/// As [`current`], but returns the mirror's last count if counting would take long.
+/// As [`current`], but returns the mirror's last count if that shows a backlog and counting would
+/// take long. Zero is always counted on the current state, and is left out if that fails.
 #[cfg(not(simulation))]
 pub(crate) fn for_metrics(buckets: &BucketRegistry) -> Option<Copies> {
-    buckets.copies().filter(|it| SCRAPED_OBJECTS_MAX < it.objects).or_else(|| current(buckets))
+    let noted = buckets.copies()?;
+    if SCRAPED_OBJECTS_MAX < noted.objects && 0 < noted.missing {
+        return Some(noted);
+    }
+    recount(buckets, &noted).ok()
+}
+
+#[cfg(not(simulation))]
+fn recount(buckets: &BucketRegistry, noted: &Copies) -> Result<Copies, Error> {
+    let (copies, _) = count(buckets, &noted.bucket)?;
+    let behind_ms = if copies.missing == 0 { 0 } else { noted.behind_ms };
+    Ok(Copies { behind_ms, problem: noted.problem.clone(), ..copies })
 }
 
 /// Counts the required copies, and returns those that are not known to exist.
