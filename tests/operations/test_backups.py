@@ -62,7 +62,7 @@ def test_prune_deletes_only_what_no_kept_backup_needs(serve):
     assert node.cli("backup", "verify", "b") == {"backups": 2, "files": 1, "problems": []}
     next(it for it in content.iterdir() if it.read_bytes().startswith(b"PAR1")).unlink()
     assert "newest backup" in node.failure(*prune, "1")
-    assert len(node.cli("backup", "list", "b")) == 2
+    assert len(list(node.directory.glob("b/manifests/*"))) == 2
 
 
 def test_a_schedule_prunes_and_raises_an_alarm_when_it_stops(serve):

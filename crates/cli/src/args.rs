@@ -23,6 +23,7 @@ mod dataset;
 mod dialect;
 mod erase;
 mod export;
+mod file;
 mod global;
 mod import;
 mod load;
@@ -32,7 +33,7 @@ mod search;
 mod serve;
 mod user;
 
-pub(crate) use backup::{Backup, Location};
+pub(crate) use backup::{Backup, Destination, Location};
 pub(crate) use branch::Branch;
 pub(crate) use bucket::{Bucket, NewBucket};
 pub(crate) use cluster::{Certs, Cluster, Dev, Founded, Peer};
@@ -40,6 +41,7 @@ pub(crate) use dataset::{AsOf, Condition, Dataset, DropDataset, Evolve, Lance, R
 pub(crate) use dialect::FirstDialect;
 pub(crate) use erase::{Erase, Erasure};
 pub(crate) use export::{Export, ExportFormat};
+pub(crate) use file::{File, FileScope};
 pub(crate) use global::{Global, LogFormat};
 pub(crate) use import::{Connector, Import};
 pub(crate) use load::{LoadFiles, LoadMode, Reading};
@@ -130,6 +132,9 @@ pub(crate) enum Command {
     /// Create, list, verify and restore backups
     #[command(subcommand, after_help = examples!("alluvium backup create /mnt/backups"))]
     Backup(Backup),
+    /// Repair or discard data files that are missing or corrupt
+    #[command(subcommand, after_help = examples!("alluvium file repair /mnt/backups"))]
+    File(File),
     /// Create, compare, merge and delete branches of all tables
     #[command(subcommand, after_help = examples!("alluvium branch create dev"))]
     Branch(Branch),

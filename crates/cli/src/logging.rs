@@ -37,6 +37,7 @@ fn default_level(command: &Command) -> &'static str {
         | Command::Load(_)
         | Command::Import(_)
         | Command::Backup(_)
+        | Command::File(_)
         | Command::Branch(_)
         | Command::Erase(_)
         | Command::Connector(_)

@@ -28,6 +28,7 @@ mod history;
 mod imports;
 mod indexes;
 mod inspection;
+mod lost_files;
 mod profiles;
 pub(crate) mod rejects;
 mod script;

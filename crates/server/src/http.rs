@@ -43,6 +43,7 @@ mod file_options;
 pub(crate) mod fuzz;
 mod history;
 mod imports;
+mod lost_files;
 mod middleware;
 mod models;
 mod monitoring;

@@ -133,6 +133,8 @@ lake! {
     drop_connector(v1::DatasetRequest) -> v1::DropConnectorResponse;
     verify_connector(v1::VerifyConnectorRequest) -> v1::WriteResponse;
     create_backup(v1::CreateBackupRequest) -> v1::CreateBackupResponse;
+    repair_files(v1::RepairFilesRequest) -> v1::RepairFilesResponse;
+    discard_files(v1::DiscardFilesRequest) -> v1::DiscardFilesResponse;
     drop_and_purge(v1::DatasetRequest) -> v1::WriteResponse;
     diff_branch(v1::DiffBranchRequest) -> v1::DiffBranchResponse;
     erase(v1::EraseRequest) -> v1::Erasure;

@@ -19,7 +19,9 @@ pub(crate) enum Backup {
     Create(Location),
     /// List the backups at a location; needs no server
     ///
-    /// Prints index, time, restorable_from (the lowest index that this backup's log can restore),
+    /// Omits a backup that lacks an object; `backup verify` names it.
+    ///
+    /// Prints index, time, restorable_from (every index from there to this backup can be restored),
     /// tables, files, bytes and digest.
     #[command(verbatim_doc_comment, after_help = examples!("alluvium backup list /mnt/backups"))]
     List(Location),
@@ -30,13 +32,15 @@ pub(crate) enum Backup {
     Verify(Location),
     /// Restore a backup into a new --data-dir, as the first node of a new cluster
     ///
-    /// Either the whole backup is restored or nothing. All tables end up in the bucket `local`,
-    /// other buckets are removed, and connectors are paused.
+    /// Either the whole backup is restored or nothing. All tables end up in the bucket `local`, or in
+    /// the new one of --files-in. Other buckets are removed, and connectors are paused.
     ///
     /// Prints cluster_id, index, digest, tables, files and notices.
     #[command(verbatim_doc_comment, after_help = examples!(
         "alluvium backup restore /mnt/backups --data-dir restored",
         "alluvium backup restore /mnt/backups --data-dir restored --to 2026-03-01T14:04:00Z",
+        "alluvium backup restore /mnt/backups --data-dir restored \\",
+        "  --files-in lake --files-url s3://my-bucket/restored",
         "alluvium backup restore /mnt/backups --table orders --as orders_old",
     ))]
     Restore {
@@ -52,6 +56,8 @@ pub(crate) enum Backup {
         /// Name of the restored table, which must not exist [default: its name in the backup]
         #[arg(long = "as", value_name = "NAME", requires = "table")]
         new_name: Option<String>,
+        #[command(flatten)]
+        destination: Box<Destination>,
     },
     /// Delete old backups, and the data that only they need; needs no server
     ///
@@ -67,6 +73,30 @@ pub(crate) enum Backup {
         #[arg(long)]
         dry_run: bool,
     },
+}
+
+/// The bucket that a restore fills.
+#[derive(Debug, Args)]
+pub(crate) struct Destination {
+    /// Bucket for the data files: with --table one of the cluster, and otherwise a new one at
+    /// --files-url [default: local]
+    #[arg(long, value_name = "NAME", verbatim_doc_comment)]
+    pub(crate) files_in: Option<String>,
+    /// Location of the new bucket, which must be empty: a directory, or `s3://BUCKET[/PREFIX]`
+    #[arg(long, value_name = "LOCATION", requires = "files_in", conflicts_with = "table")]
+    pub(crate) files_url: Option<String>,
+    /// As --endpoint, for the new bucket
+    #[arg(long, value_name = "URL", requires = "files_url")]
+    pub(crate) files_endpoint: Option<String>,
+    /// As --region, for the new bucket
+    #[arg(long, value_name = "REGION", requires = "files_url")]
+    pub(crate) files_region: Option<String>,
+    /// As --allow-http, for the new bucket
+    #[arg(long, requires = "files_endpoint")]
+    pub(crate) files_allow_http: bool,
+    /// As --key-file, for the new bucket; every node needs it at this path
+    #[arg(long, value_name = "FILE", requires = "files_url")]
+    pub(crate) files_key_file: Option<PathBuf>,
 }
 
 /// Where backups are stored.

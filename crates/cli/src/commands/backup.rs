@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use alluvium_engine::DEFAULT_BUCKET;
 use alluvium_engine::backup::{self, RestorePoint, Retention};
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
@@ -15,7 +16,8 @@ use serde_json::json;
 
 use super::close;
 use super::observe::utc;
-use crate::args::{Backup, Location, Serve};
+use super::restore_table::{self, NewTable};
+use crate::args::{Backup, Destination, Location, Serve};
 use crate::backend::{Backend, Missing, node_config};
 use crate::config::{Place, Settings, parse_duration};
 use crate::failure::Failure;
@@ -32,14 +34,17 @@ pub(super) async fn run(command: Backup, settings: &Settings) -> Result<(), Fail
         Backup::Prune { location, keep, dry_run } => {
             prune(&place_of(location)?, retention(&keep)?, dry_run, settings).await
         }
-        Backup::Restore { location, to, table, new_name } => {
+        Backup::Restore { location, to, table, new_name, destination } => {
             let to = to.as_deref().map_or(Ok(RestorePoint::Newest), restore_point)?;
+            let place = place_of(location)?;
             if let Some(table) = &table {
-                let (place, names) =
-                    (place_of(location)?, (table.as_str(), new_name.as_deref().unwrap_or(table)));
-                return Box::pin(super::restore_table::run(&place, to, names, settings)).await;
+                let new = NewTable {
+                    name: new_name.as_deref().unwrap_or(table),
+                    bucket: destination.files_in.as_deref().unwrap_or(DEFAULT_BUCKET),
+                };
+                return Box::pin(restore_table::run(&place, to, table, new, settings)).await;
             }
-            restore(&place_of(location)?, to, settings).await
+            restore(&place, to, new_bucket(*destination)?, settings).await
         }
     };
     // None of them changes the cluster.
@@ -81,7 +86,34 @@ async fn prune(
     )
 }
 
-fn place_of(location: Location) -> Result<BucketPlace, Failure> {
+pub(super) fn place_of(location: Location) -> Result<BucketPlace, Failure> {
+    let place = any_place_of(location)?;
+    backup::check_place(&place)?;
+    Ok(place)
+}
+
+/// Returns the name and the location of the bucket that a restore of a cluster adds, if it does.
+fn new_bucket(to: Destination) -> Result<Option<(String, BucketPlace)>, Failure> {
+    match (to.files_in, to.files_url) {
+        (Some(name), Some(url)) => {
+            let location = Location {
+                url,
+                endpoint: to.files_endpoint,
+                region: to.files_region,
+                allow_http: to.files_allow_http,
+                key_file: to.files_key_file,
+            };
+            Ok(Some((name, any_place_of(location)?)))
+        }
+        (Some(name), None) if name != DEFAULT_BUCKET => Err(Failure::usage(format!(
+            "no location specified for bucket {name:?}"
+        ))
+        .with_hint("use --files-url: a restored cluster has none of the original's buckets")),
+        _ => Ok(None),
+    }
+}
+
+fn any_place_of(location: Location) -> Result<BucketPlace, Failure> {
     let Location { mut url, endpoint, region, allow_http, key_file } = location;
     if !url.contains("://") {
         url = backup::directory_url(Path::new(&url))?;
@@ -89,9 +121,7 @@ fn place_of(location: Location) -> Result<BucketPlace, Failure> {
     let key_file = key_file.map(std::path::absolute).transpose();
     let key_file = key_file.map_err(|error| Failure::io("find the key file", &error))?;
     let key_file = key_file.map(|path| path.display().to_string());
-    let place = place_from(v1::BucketPlace { url, endpoint, region, allow_http, key_file });
-    backup::check_place(&place)?;
-    Ok(place)
+    Ok(place_from(v1::BucketPlace { url, endpoint, region, allow_http, key_file }))
 }
 
 fn restore_point(text: &str) -> Result<RestorePoint, Failure> {
@@ -107,10 +137,15 @@ fn restore_point(text: &str) -> Result<RestorePoint, Failure> {
     })
 }
 
-async fn create(place: BucketPlace, settings: &Settings) -> Result<(), Failure> {
+/// Lets a call take as long as a server allows, unless the settings have a timeout.
+pub(super) fn without_timeout(settings: &Settings) -> Settings {
     let is_remote = matches!(settings.place, Place::Server(_));
     let statement_timeout = settings.statement_timeout.or(is_remote.then_some(DEADLINE_MAX));
-    let settings = &Settings { statement_timeout, ..settings.clone() };
+    Settings { statement_timeout, ..settings.clone() }
+}
+
+async fn create(place: BucketPlace, settings: &Settings) -> Result<(), Failure> {
+    let settings = &without_timeout(settings);
     let backend = Backend::open(settings, Missing::Refuse).await?;
     let (location, request) =
         (json!(place.url), v1::CreateBackupRequest { place: Some(place_to(place)) });
@@ -160,12 +195,17 @@ async fn verify(place: &BucketPlace, settings: &Settings) -> Result<(), Failure>
 async fn restore(
     place: &BucketPlace,
     to: RestorePoint,
+    bucket: Option<(String, BucketPlace)>,
     settings: &Settings,
 ) -> Result<(), Failure> {
     let directory = settings.data_dir.as_deref().ok_or_else(|| {
         Failure::usage("no data directory specified").with_hint("use --data-dir NEW_DIRECTORY")
     })?;
-    let restored = backup::restore(&node_config(directory, settings)?, place, to).await?;
+    let config = node_config(directory, settings)?;
+    let restored = match &bucket {
+        Some((name, into)) => backup::restore_into_bucket(&config, place, to, name, into).await?,
+        None => backup::restore(&config, place, to).await?,
+    };
     let record = vec![
         ("cluster_id", json!(restored.cluster_id)),
         ("index", json!(restored.index.0)),

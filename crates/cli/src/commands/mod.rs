@@ -14,6 +14,7 @@ mod dialect;
 mod embedding;
 mod erase;
 mod export;
+mod file;
 mod follow;
 mod import;
 mod load;
@@ -52,6 +53,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
         Command::Load(arguments) => Box::pin(load::run(&arguments, settings)).await,
         Command::Import(arguments) => Box::pin(import::run(&arguments, settings)).await,
         Command::Backup(command) => Box::pin(backup::run(command, settings)).await,
+        Command::File(command) => Box::pin(file::run(command, settings)).await,
         Command::Serve(arguments) => Box::pin(serve::run(&arguments, settings)).await,
         Command::Dev(arguments) => dev::run(&arguments, settings).await,
         Command::Certs(arguments) => certs::run(&arguments, settings.output),
@@ -148,6 +150,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         | Command::Load(_)
         | Command::Import(_)
         | Command::Backup(_)
+        | Command::File(_)
         | Command::Dev(_)
         | Command::Certs(_)
         | Command::Cluster(_)

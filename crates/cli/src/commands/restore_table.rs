@@ -1,8 +1,8 @@
 //! `alluvium backup restore --table`: opens a backup as a temporary node, and loads one of its
-//! tables into a cluster as a new table.
+//! tables into a cluster as a new table. The node reads the data files in the backup.
 
 use alluvium_engine::backup::{self, RestorePoint};
-use alluvium_engine::{Config, Node};
+use alluvium_engine::{Config, DEFAULT_BUCKET, Node};
 use alluvium_proto::v1;
 use alluvium_server::convert::{caller_to, properties_to};
 use alluvium_server::limits::DEADLINE_MAX;
@@ -18,17 +18,26 @@ use crate::failure::Failure;
 use crate::output::print_record;
 use crate::scratch::Scratch;
 
+/// The table that the restore creates.
+#[derive(Clone, Copy)]
+pub(super) struct NewTable<'a> {
+    pub(super) name: &'a str,
+    pub(super) bucket: &'a str,
+}
+
 pub(super) async fn run(
     place: &BucketPlace,
     to: RestorePoint,
-    names: (&str, &str),
+    table: &str,
+    new: NewTable<'_>,
     settings: &Settings,
 ) -> Result<(), Failure> {
-    let [table, new_name] = [names.0, names.1].map(|it| it.strip_prefix("public.").unwrap_or(it));
+    let [table, name] = [table, new.name].map(|it| it.strip_prefix("public.").unwrap_or(it));
     let statement_timeout = settings.statement_timeout.or(Some(DEADLINE_MAX));
     let settings = &Settings { statement_timeout, ..settings.clone() };
     let target = Backend::open(settings, Missing::Refuse).await?;
-    let done = Box::pin(restore(&target, place, to, table, new_name, settings)).await;
+    let done =
+        Box::pin(restore(&target, place, to, table, NewTable { name, ..new }, settings)).await;
     close(target, done).await
 }
 
@@ -37,23 +46,18 @@ async fn restore(
     place: &BucketPlace,
     to: RestorePoint,
     table: &str,
-    new_name: &str,
+    NewTable { name: new_name, bucket }: NewTable<'_>,
     settings: &Settings,
 ) -> Result<(), Failure> {
     // Before the download, which may take long.
-    target.status().await?;
-    if target.dataset(new_name, None).await.is_ok() {
-        let message = format!("table {new_name:?} already exists");
-        let exists = Failure::of_kind(ErrorKind::Conflict, message, None);
-        return Err(exists.with_hint("choose another name with --as"));
-    }
+    check_free(target, new_name).await?;
     let scratch = Scratch::new()?;
-    let config = Config {
+    let mut config = Config {
         statement_timeout: DEADLINE_MAX,
         segment_bytes: 16 << 20,
         ..Config::single(scratch.join("data"))
     };
-    let (restored, mut properties) = backup::extract_table(&config, place, to, table)
+    let (restored, mut properties) = backup::mount_table(&mut config, place, to, table)
         .await
         .map_err(|error| Failure::from(error).of_read())?;
     // The names of unique constraints are also those of indexes, which a dump must not repeat.
@@ -80,6 +84,7 @@ async fn restore(
             target: Some(into),
             columns,
             key_columns,
+            bucket: Some(bucket.to_owned()),
             restored: Some(properties_to(
                 properties,
                 &replies::fields_of(&node.dataset(table, None).await?)?,
@@ -91,6 +96,7 @@ async fn restore(
     // Its directory is deleted anyway.
     drop(node.shutdown().await);
     let v1::LoadResponse { rows, index, .. } = loaded?;
+    check_bucket(target, new_name, bucket).await?;
     print_record(
         settings.output,
         &vec![
@@ -100,4 +106,24 @@ async fn restore(
             ("index", json!(index)),
         ],
     )
+}
+
+async fn check_free(target: &Backend, name: &str) -> Result<(), Failure> {
+    target.status().await?;
+    if target.dataset(name, None).await.is_err() {
+        return Ok(());
+    }
+    let exists =
+        Failure::of_kind(ErrorKind::Conflict, format!("table {name:?} already exists"), None);
+    Err(exists.with_hint("choose another name with --as"))
+}
+
+/// An older server ignores the bucket of a load.
+async fn check_bucket(target: &Backend, name: &str, bucket: &str) -> Result<(), Failure> {
+    if bucket == DEFAULT_BUCKET || target.dataset(name, None).await?.bucket == bucket {
+        return Ok(());
+    }
+    let message = format!("table {name:?} was restored, but the server is too old for --files-in");
+    let failure = Failure::of_kind(ErrorKind::Precondition, message, None);
+    Err(failure.with_hint("move it with `alluvium bucket move`"))
 }

@@ -118,6 +118,7 @@ impl Write<'_> {
                         columns: new.columns,
                         key_columns: new.key_columns,
                         restored: None,
+                        bucket: None,
                     }
                 };
                 let mut tables = vec![(load(table, caller, mode), stream::iter(batches).boxed())];

@@ -359,6 +359,20 @@ impl Lake for Scripted {
         not_scripted()
     }
 
+    async fn repair_files(
+        &self,
+        _: Request<v1::RepairFilesRequest>,
+    ) -> Answers<v1::RepairFilesResponse> {
+        not_scripted()
+    }
+
+    async fn discard_files(
+        &self,
+        _: Request<v1::DiscardFilesRequest>,
+    ) -> Answers<v1::DiscardFilesResponse> {
+        not_scripted()
+    }
+
     async fn drop_and_purge(&self, _: Request<v1::DatasetRequest>) -> Answers<v1::WriteResponse> {
         not_scripted()
     }

@@ -19,6 +19,7 @@ use alluvium_wal::{Reader, StreamId};
 use bytes::Bytes;
 use futures::FutureExt as _;
 
+use super::coverage::Coverage;
 use super::files::{DataFile, data_files, run_transfers};
 use super::manifest::{FORMAT_VERSION, Log, Manifest, Object, encode_records};
 use super::repository::Repository;
@@ -51,6 +52,7 @@ pub(crate) struct BackupWriter {
 struct Upload<'a> {
     repository: &'a Repository,
     copied_bytes: u64,
+    coverage: Coverage,
 }
 
 impl BackupWriter {
@@ -123,15 +125,13 @@ impl BackupWriter {
         }
         let (files, mut notices) = (data_files(state.as_ref())?, self.omissions(state.as_ref())?);
 
-        let mut upload = Upload { repository, copied_bytes: 0 };
+        let mut upload = Upload { repository, copied_bytes: 0, coverage: Coverage::of(&files) };
         let mut log = None;
         // The log first: it may be purged at any time.
         if let Some(after) = previous.as_ref().map(|it| it.index).filter(|it| *it < index) {
             let chunks = self.copy_log(&mut upload, after + 1..=index).await?;
             log = chunks.map(|chunks| Log { after, chunks });
-            notices.extend(log.is_none().then(|| {
-                format!("the log was purged after the backup at index {after}; no point between that backup and this one can be restored")
-            }));
+            notices.extend(log_notice(after, log.is_some(), upload.coverage.gap));
         }
         let snapshot = upload.file(&scratch.snapshot()).await?;
         self.inventory.await_all_files(LogIndex(index), false).await?;
@@ -156,9 +156,9 @@ impl BackupWriter {
             snapshot,
             log,
         };
-        copied_bytes += complete(repository, &manifest, &files).await?;
+        copied_bytes += complete(repository, &manifest, &files, &upload.coverage).await?;
         tracing::info!(location = repository.url, index, copied_bytes, "backup complete");
-        Ok(Created { backup: manifest.summary(), copied_bytes, notices })
+        Ok(Created { backup: upload.coverage.summary(&manifest), copied_bytes, notices })
     }
 
     /// Returns a notice for all that a restore of this state would lack.
@@ -212,7 +212,12 @@ impl BackupWriter {
                 return Ok(None);
             }
             next += records.len() as u64;
+            upload.coverage.add_entries(&records);
             chunks.push(upload.chunk(encode_records(&records)).await?);
+        }
+        // The log has blank entries in their place.
+        for lost in self.cx.raft.lost_entries().into_iter().filter(|it| entries.contains(&it.0)) {
+            upload.coverage.add_gap(lost);
         }
         Ok(Some(chunks))
     }
@@ -280,20 +285,35 @@ impl Upload<'_> {
     }
 }
 
-/// Writes the manifest and returns its size. A prune that did not see it may have deleted an object
-/// that this backup had found in place; the backup is withdrawn then.
+/// Describes the points after the backup at index `after` that cannot be restored, if there are any.
+fn log_notice(after: u64, has_log: bool, gap: Option<LogIndex>) -> Option<String> {
+    if !has_log {
+        return Some(format!(
+            "the log was purged after the backup at index {after}; no point between that backup and this one can be restored"
+        ));
+    }
+    gap.map(|index| {
+        format!("the rows of log entry {index} are in no backup; points from there to this backup may not be restorable")
+    })
+}
+
+/// Writes the manifest and the coverage, and returns their size. A prune that did not see the
+/// manifest may have deleted an object that this backup had found in place; it is withdrawn then.
 async fn complete(
     repository: &Repository,
     manifest: &Manifest,
     files: &[DataFile],
+    coverage: &Coverage,
 ) -> Result<u64, Error> {
-    let (key, bytes) = repository.put_manifest(manifest).await?;
+    let (name, bytes) = repository.put_manifest(manifest).await?;
     let stored: BTreeSet<_> =
         repository.list(CONTENT).await?.into_iter().map(|it| it.location).collect();
     if manifest.objects(files).iter().all(|it| stored.contains(&it.key())) {
-        return Ok(bytes);
+        let coverage = coverage.encode();
+        let bytes = bytes + coverage.len() as u64;
+        return repository.write(&Coverage::key(&name), coverage).await.map(|()| bytes);
     }
-    repository.delete(&key).await?;
+    repository.delete(&name.key()).await?;
     let message = format!("objects at {} were deleted during the backup", repository.url);
     Err(fault_with_hint(ErrorKind::Conflict, message, "run the backup again"))
 }

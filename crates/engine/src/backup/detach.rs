@@ -1,34 +1,97 @@
 //! Separates a restored state from what the old cluster may still use: its buckets and its source
 //! databases.
 //!
-//! Each change is an ordinary command, applied after the restored index.
+//! Each change but [`relocate`] is an ordinary command, applied after the restored index.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{BufReader, BufWriter};
+use std::path::Path;
 
 use alluvium_metastore::RocksStore;
-use alluvium_state_machine::record::{AppliedEntry, UploadRecord};
-use alluvium_state_machine::{BatchEntry, EntryContent, MetaStore as _, apply_batch, catalog};
-use alluvium_types::codec::CLONE_FORMAT;
+use alluvium_state_machine::record::{AppliedEntry, KeepRecord, UploadRecord};
+use alluvium_state_machine::{
+    BatchEntry, EntryContent, Key, MetaStore as _, SnapshotReader, SnapshotWriter, StoreError,
+    Table, apply_batch, catalog,
+};
+use alluvium_types::codec::{self, CLONE_FORMAT};
 use alluvium_types::{
     Attest, AttestIn, AttestOutcome, BlobChange, BucketChange, Command, ConnectorChange,
-    DatasetKey, Envelope, FileId, FollowChange, Keep, KeepChange, LogIndex, Maintenance, Outcome,
-    Progress, Step, Swept, Transaction,
+    DatasetKey, DatasetName, Envelope, FileId, FollowChange, Keep, KeepChange, LogIndex,
+    Maintenance, Outcome, Progress, Step, Swept, Transaction,
 };
 use bytes::Bytes;
 
+use super::destination::Destination;
+use super::state::scratch_error;
 use crate::api::DEFAULT_BUCKET;
 use crate::error::Error;
 use crate::job_runner::Job;
 use crate::store::bucket_registry::is_added;
 
-/// Returns a notice for each change. The local bucket must have every data file.
-pub(super) fn detach(store: &RocksStore) -> Result<Vec<String>, Error> {
+/// Puts every table into the local bucket, and returns a notice for each change. With a
+/// `destination`, it adds that bucket, and [`relocate`] must follow.
+pub(super) fn detach(
+    store: &RocksStore,
+    destination: Option<&Destination>,
+) -> Result<Vec<String>, Error> {
     let mut notices = Vec::new();
-    move_tables(store, &mut notices)?;
+    let moved = move_tables(store, destination.is_some())?;
+    if destination.is_none() {
+        let notice = |table| format!("table {table} was moved to bucket {DEFAULT_BUCKET}");
+        notices.extend(moved.iter().map(notice));
+    }
     remove_buckets(store, &mut notices)?;
     pause_connectors(store, &mut notices)?;
     pause_ttl(store, &mut notices)?;
+    if let Some(Destination { name, place }) = destination {
+        notices.push(format!("all tables are in the new bucket {name} at {}", place.url));
+        let put = BucketChange::Put { name: name.clone(), place: place.clone(), replaces: false };
+        apply(store, Command::Bucket(put))?;
+    }
     Ok(notices)
+}
+
+/// Puts every table of a detached state into `bucket`, by a copy of the state with other records.
+///
+/// No command moves clones and dropped tables, because a running cluster cannot. This state is in
+/// no log yet: it becomes the first snapshot of the new cluster.
+pub(super) fn relocate(store: &RocksStore, bucket: &str, scratch: &Path) -> Result<(), Error> {
+    let mut records = BTreeMap::new();
+    for table in catalog::stored(store)? {
+        let KeepRecord { is_pinned, .. } = catalog::kept(store, table.dataset)?;
+        let kept =
+            KeepRecord { bucket: Some(bucket.to_owned()), is_pinned, ..KeepRecord::default() };
+        records.insert(Key::dataset(table.dataset), codec::encode(&kept)?);
+    }
+    let (before, after) = (scratch.join("detached"), scratch.join("relocated"));
+    let create =
+        |path: &Path| File::create(path).map(BufWriter::new).map_err(|it| scratch_error(path, it));
+    let open =
+        |path: &Path| File::open(path).map(BufReader::new).map_err(|it| scratch_error(path, it));
+    store.export(&mut create(&before)?)?;
+
+    let (mut source, mut sink, format) = (open(&before)?, create(&after)?, catalog::format(store)?);
+    let mut copy = || -> Result<(), StoreError> {
+        let (mut writer, mut digest) =
+            (SnapshotWriter::of_format(&mut sink, format)?, store.digest());
+        SnapshotReader::new(&mut source)?.read(&mut |at, mut value| {
+            if at.table == Table::Keep
+                && let Some(record) = records.remove(&at.key)
+            {
+                digest.remove(at.table, &at.key, at.version, value.as_deref());
+                value = Some(record);
+                digest.add(at.table, &at.key, at.version, value.as_deref());
+            }
+            Ok(writer.row(&at, value.as_deref())?)
+        })?;
+        writer.finish(&store.raft(), digest)?;
+        Ok(())
+    };
+    copy()?;
+    assert!(records.is_empty(), "every detached table has a record of its bucket");
+    store.import(&mut open(&after)?)?;
+    Ok(())
 }
 
 /// The job would delete the rows that have expired since the backup before anyone could read them.
@@ -93,21 +156,23 @@ pub(super) fn abort_uploads(store: &RocksStore, lost: &BTreeSet<FileId>) -> Resu
     Ok(())
 }
 
-fn move_tables(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Error> {
+/// Returns the tables that were moved. With `includes_local`, each table gets a record of its bucket.
+fn move_tables(store: &RocksStore, includes_local: bool) -> Result<Vec<DatasetName>, Error> {
+    let mut moved = Vec::new();
     let keep = |dataset: DatasetKey, change| apply(store, Command::Keep(Keep { dataset, change }));
     for (dataset, _) in catalog::leaving(store)? {
         keep(dataset, KeepChange::Left)?;
     }
     for table in catalog::stored(store)? {
-        if is_added(&table.bucket) {
-            if CLONE_FORMAT <= catalog::format(store)? {
+        if includes_local || is_added(&table.bucket) {
+            if includes_local || CLONE_FORMAT <= catalog::format(store)? {
                 keep(table.dataset, KeepChange::Detach)?;
             } else {
                 let files = catalog::files_hash(store, table.dataset)?;
                 keep(table.dataset, KeepChange::Move { bucket: DEFAULT_BUCKET.to_owned(), files })?;
                 keep(table.dataset, KeepChange::Left)?;
             }
-            notices.push(format!("table {} was moved to bucket {DEFAULT_BUCKET}", table.name));
+            moved.push(table.name);
         }
     }
     // Only the old cluster may delete these.
@@ -116,7 +181,7 @@ fn move_tables(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Erro
             apply(store, Command::Swept(Swept { dataset, files: vec![file] }))?;
         }
     }
-    Ok(())
+    Ok(moved)
 }
 
 fn remove_buckets(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Error> {

@@ -33,13 +33,18 @@ pub(super) type Transfer<'a> = (u64, BoxFuture<'a, Result<u64, Error>>);
 
 impl DataFile {
     pub(super) fn object(&self) -> Object {
-        let blake3 = blake3::Hash::from_bytes(self.digest.blake3).to_string();
-        Object { blake3, bytes: self.digest.len_bytes }
+        object_of(&self.digest)
     }
 
     pub(super) fn description(&self) -> String {
         format!("a data file of table {:?}", self.table)
     }
+}
+
+/// Returns the object under which a backup has a data file.
+pub(super) fn object_of(digest: &FileDigest) -> Object {
+    let blake3 = blake3::Hash::from_bytes(digest.blake3).to_string();
+    Object { blake3, bytes: digest.len_bytes }
 }
 
 pub(super) fn data_files(view: &dyn View) -> Result<Vec<DataFile>, Error> {

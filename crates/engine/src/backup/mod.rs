@@ -2,8 +2,10 @@
 //!
 //! A backup is a snapshot, the data files that it refers to, and the log entries since the previous
 //! backup. [`Node::back_up`](crate::Node::back_up) creates one. The functions here need no node.
+//! [`Node::repair_files`](crate::Node::repair_files) puts single data files back.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_types::{BucketPlace, ErrorKind, LogIndex};
@@ -14,21 +16,33 @@ use crate::config::Config;
 use crate::error::{BackupFault, Error};
 use crate::runtime::machine::{Machine, RealMachine};
 pub use crate::tables::appender::loader::Definitions;
+use destination::Destination;
+use overlay::OverlaidMachine;
 use repository::Repository;
+use restore::{Built, Target};
 
+mod coverage;
 pub(crate) mod create;
+mod destination;
 mod detach;
+mod discard;
 mod files;
 pub(crate) mod job;
+pub(crate) mod lost_files;
 pub(crate) mod manifest;
+mod overlay;
 mod prune;
+mod repair;
 mod repository;
 mod restore;
 mod staging;
 mod state;
 mod verify;
 
+pub use discard::Discarded;
+pub use lost_files::{FileScope, FileUser, LostFile};
 pub use prune::{Pruned, Retention};
+pub use repair::Repaired;
 
 /// When and where the leader creates backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -126,22 +140,14 @@ pub fn directory_url(path: &Path) -> Result<String, Error> {
     Ok(url.ok_or_else(invalid)?.into())
 }
 
-/// Returns the backups at a location, oldest first. One with a corrupt manifest is logged and skipped.
+/// Returns the backups at a location, oldest first. One whose manifest is corrupt, or that lacks an
+/// object, is logged and skipped. Only [`verify`] finds objects with wrong bytes.
 ///
 /// # Errors
 /// If the location cannot be read.
 pub async fn list(place: &BucketPlace) -> Result<Vec<Backup>, Error> {
     let repository = Repository::open(&RealMachine::default(), place)?;
-    let (names, mut backups) = (repository.names().await?, Vec::new());
-    for name in &names {
-        let Some(manifest) = repository.intact_manifest(name).await? else { continue };
-        let mut backup = manifest.summary();
-        if !names.iter().any(|base| base.index == backup.restorable_from) {
-            backup.restorable_from = backup.index;
-        }
-        backups.push(backup);
-    }
-    Ok(backups)
+    coverage::list(&repository).boxed().await
 }
 
 /// Returns the time of the newest backup, without those that a clock has dated ahead.
@@ -171,7 +177,26 @@ pub fn restore<'a>(
     place: &'a BucketPlace,
     to: RestorePoint,
 ) -> BoxFuture<'a, Result<Restored, Error>> {
-    async move { Ok(restore::run(config, place, to, None).await?.0) }.boxed()
+    async move { Ok(restore::run(config, place, to, Target::Local).await?.restored) }.boxed()
+}
+
+/// As [`restore`], with the data files of all tables in a new shared bucket of the name `bucket`
+/// at `into`. That location must be empty, and is created if it is a directory.
+///
+/// # Errors
+/// As [`restore`], or if `into` has objects, or overlaps the backups or a bucket of the original
+/// cluster. After a failure during the copying, the same call continues it.
+pub fn restore_into_bucket<'a>(
+    config: &'a Config,
+    place: &'a BucketPlace,
+    to: RestorePoint,
+    bucket: &'a str,
+    into: &'a BucketPlace,
+) -> BoxFuture<'a, Result<Restored, Error>> {
+    Box::pin(async move {
+        let destination = Destination::new(config, place, bucket, into)?;
+        Ok(restore::run(config, place, to, Target::Bucket(&destination)).await?.restored)
+    })
 }
 
 /// As [`restore`], for reading one table only: others may lack their files. Also returns the
@@ -185,7 +210,30 @@ pub fn extract_table<'a>(
     to: RestorePoint,
     table: &'a str,
 ) -> BoxFuture<'a, Result<(Restored, Definitions), Error>> {
-    restore::run(config, place, to, Some(table)).boxed()
+    Box::pin(async move {
+        let built = restore::run(config, place, to, Target::Table(table)).await?;
+        Ok((built.restored, built.definitions))
+    })
+}
+
+/// As [`extract_table`], but the data files stay in the backup. Changes `config`, so that a node
+/// which is opened with it reads them there.
+///
+/// # Errors
+/// As [`extract_table`]. A corrupt data file is found only when it is read.
+pub fn mount_table<'a>(
+    config: &'a mut Config,
+    place: &'a BucketPlace,
+    to: RestorePoint,
+    table: &'a str,
+) -> BoxFuture<'a, Result<(Restored, Definitions), Error>> {
+    Box::pin(async move {
+        let Built { restored, definitions, overlay } =
+            restore::run(config, place, to, Target::TableInPlace(table)).await?;
+        let machine = Arc::clone(&config.machine);
+        config.machine = Arc::new(OverlaidMachine { machine, overlay });
+        Ok((restored, definitions))
+    })
 }
 
 /// Deletes old backups, and the objects that only they need.

@@ -12,6 +12,7 @@ use futures::future::try_join_all;
 use object_store::ObjectMeta;
 use object_store::path::Path as Key;
 
+use super::coverage::Coverage;
 use super::state::State;
 use crate::backup::files::data_files;
 use crate::backup::manifest::{CONTENT, ManifestName};
@@ -83,6 +84,7 @@ impl Pruner {
             is_ours && is_old && !self.needed.contains_key(&it.location)
         });
         for name in old.iter().filter(|_| !is_dry_run) {
+            repository.delete(&Coverage::key(name)).await?;
             repository.delete(&name.key()).await?;
         }
         let mut pruned =

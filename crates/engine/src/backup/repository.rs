@@ -1,6 +1,6 @@
 //! The location of backups: objects that are named by their hash, and manifests.
 //!
-//! Invariant: no bytes are returned before their hash was checked.
+//! Invariant: no manifest or content is returned before its hash was checked.
 
 use std::io;
 use std::path::Path;
@@ -140,17 +140,28 @@ impl Repository {
         }
     }
 
-    /// Completes a backup. Returns the key and the size of its manifest.
-    pub(super) async fn put_manifest(&self, manifest: &Manifest) -> Result<(Key, u64), Error> {
+    /// Completes a backup. Returns the name and the size of its manifest.
+    pub(super) async fn put_manifest(
+        &self,
+        manifest: &Manifest,
+    ) -> Result<(ManifestName, u64), Error> {
         let bytes = serde_json::to_vec_pretty(manifest).expect("a manifest is plain data");
         let Object { blake3, bytes: length } = Object::of(&bytes);
-        let key =
-            ManifestName { index: manifest.summary().index, time_ms: manifest.time_ms, blake3 }
-                .key();
-        retrying(self.bucket.put_new(&key, bytes.into()))
-            .await
-            .map_err(|it| unusable(&self.url, it))?;
-        Ok((key, length))
+        let name =
+            ManifestName { index: manifest.summary().index, time_ms: manifest.time_ms, blake3 };
+        self.write(&name.key(), bytes.into()).await?;
+        Ok((name, length))
+    }
+
+    /// Writes an object that is not named by its hash, and must be new or identical.
+    pub(super) async fn write(&self, key: &Key, bytes: Bytes) -> Result<(), Error> {
+        let put = retrying(self.bucket.put_new(key, bytes)).await;
+        put.map(drop).map_err(|it| unusable(&self.url, it))
+    }
+
+    /// Reads an object that has a checksum of its own, which the caller checks.
+    pub(super) async fn read(&self, key: &Key) -> Result<Option<Bytes>, Error> {
+        retrying(self.bucket.get(key)).await.map_err(|it| unusable(&self.url, it))
     }
 
     /// Returns whether an object exists with the right length.
@@ -183,10 +194,7 @@ impl Repository {
     }
 
     async fn read_checked(&self, key: &Key, blake3: &str, what: &str) -> Result<Bytes, Error> {
-        let read = retrying(self.bucket.get(key)).await;
-        let bytes = read
-            .map_err(|it| unusable(&self.url, it))?
-            .ok_or_else(|| self.corrupt(key, what, "is missing"))?;
+        let bytes = self.read(key).await?.ok_or_else(|| self.corrupt(key, what, "is missing"))?;
         let hashed = bytes.clone();
         match blocking(move || Object::of(&hashed)).await.blake3 == blake3 {
             true => Ok(bytes),
@@ -202,7 +210,7 @@ impl Repository {
     }
 }
 
-fn retrying<F: Future>(request: F) -> impl Future<Output = F::Output> {
+pub(super) fn retrying<F: Future>(request: F) -> impl Future<Output = F::Output> {
     with_retry_time(RETRY_TIME, Box::pin(request))
 }
 

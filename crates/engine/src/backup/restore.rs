@@ -4,24 +4,28 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::tables::appender::loader::Definitions;
-use alluvium_materialize::{FileContext, SortCache, file_key};
+use alluvium_materialize::{FileContext, SortCache, file_key, storage_digest};
 use alluvium_state_machine::record::{FileContent, FileState};
 use alluvium_state_machine::{MetaStore as _, View, catalog};
-use alluvium_storage::Bucket;
+use alluvium_storage::{Bucket, VerifiedFile};
 use alluvium_types::{Attest, AttestOutcome, BucketPlace, ErrorKind, FileId, LogIndex, SequenceId};
+use bytes::Bytes;
 use futures::FutureExt as _;
 use object_store::path::Path;
 
-use super::detach::{abort_uploads, detach, pause_jobs};
+use super::destination::{Destination, delete_others};
+use super::detach::{abort_uploads, detach, pause_jobs, relocate};
 use super::files::{DataFile, data_files, files_of, run_transfers};
-use super::manifest::Manifest;
-use super::repository::Repository;
+use super::manifest::{Manifest, ManifestName};
+use super::overlay::Overlay;
+use super::repository::{Repository, retrying};
 use super::staging::Staging;
 use super::state::State;
 use super::{RestorePoint, Restored, fault, fault_with_hint};
 use crate::config::Config;
 use crate::error::Error;
 use crate::files::backfill::make;
+use crate::files::copies::read_file;
 use crate::integrity::offline::{Rows, bootstrap, claim_bucket};
 use crate::runtime::blocking::blocking;
 use crate::store::data_dir::{Claim, NewIdentity};
@@ -36,12 +40,37 @@ struct Plan {
     to: RestorePoint,
 }
 
-/// Fills the bucket of the new node.
+/// What to restore, and where its data files go.
+#[derive(Clone, Copy)]
+pub(super) enum Target<'a> {
+    /// All tables, into the local bucket.
+    Local,
+    /// All tables, into a shared bucket.
+    Bucket(&'a Destination),
+    /// One table, into the local bucket.
+    Table(&'a str),
+    /// One table, whose files stay in the backup.
+    TableInPlace(&'a str),
+}
+
+/// A restored node.
+pub(super) struct Built {
+    pub(super) restored: Restored,
+    pub(super) definitions: Definitions,
+    /// The files that the backup has, for [`Target::TableInPlace`].
+    pub(super) overlay: Overlay,
+}
+
+/// The data files on the way to the restore point.
 struct Files<'a> {
     repository: &'a Repository,
-    bucket: Bucket,
+    /// The bucket of the new node.
+    local: Bucket,
     sorted: SortCache,
-    written: BTreeSet<Path>,
+    /// Those that the backups have.
+    stored: Overlay,
+    /// Those that were written again, into `local`.
+    rebuilt: BTreeSet<Path>,
     /// Files by reference that no backup has, and those that were made from them.
     lost: BTreeSet<FileId>,
 }
@@ -50,15 +79,15 @@ pub(super) async fn run(
     config: &Config,
     place: &BucketPlace,
     to: RestorePoint,
-    only: Option<&str>,
-) -> Result<(Restored, Definitions), Error> {
+    target: Target<'_>,
+) -> Result<Built, Error> {
     check_segment_bytes(config)?;
     let repository = Repository::open(config.machine.as_ref(), place)?;
     let plan = plan(&repository, to).await?;
-    let staging = Staging::begin(&config.data_dir)?;
-    let restored = Box::pin(build(config, &repository, &plan, &staging, only)).await?;
+    let staging = Staging::begin(&config.data_dir, matches!(target, Target::Bucket(_)))?;
+    let built = Box::pin(build(config, &repository, &plan, &staging, target)).await?;
     blocking(move || staging.publish()).await?;
-    Ok(restored)
+    Ok(built)
 }
 
 async fn plan(repository: &Repository, to: RestorePoint) -> Result<Plan, Error> {
@@ -72,7 +101,10 @@ async fn plan(repository: &Repository, to: RestorePoint) -> Result<Plan, Error> 
     let Some(covering) = covering else {
         return Err(uncovered("the restore point is after the newest backup".to_owned()));
     };
-    let manifest = repository.manifest(covering).await?;
+    let manifest = match to {
+        RestorePoint::Newest | RestorePoint::Time(_) => repository.manifest(covering).await?,
+        RestorePoint::Index(_) => manifest_at(repository, &names, covering).await?,
+    };
     let is_exact = match to {
         RestorePoint::Newest => true,
         RestorePoint::Index(index) => index.0 == manifest.index,
@@ -83,7 +115,8 @@ async fn plan(repository: &Repository, to: RestorePoint) -> Result<Plan, Error> 
     }
     let after = manifest.log.as_ref().map(|log| log.after);
     if let Some(base) = names.iter().find(|name| Some(name.index.0) == after) {
-        return Ok(Plan { base: repository.manifest(base).await?, next: Some(manifest), to });
+        let base = manifest_at(repository, &names, base).await?;
+        return Ok(Plan { base, next: Some(manifest), to });
     }
     Err(uncovered(match names.iter().rfind(|name| name.index.0 < manifest.index) {
         Some(before) => format!(
@@ -96,49 +129,72 @@ async fn plan(repository: &Repository, to: RestorePoint) -> Result<Plan, Error> 
     }))
 }
 
+/// Returns the first intact manifest with the index of `first`. All of them have the same state.
+async fn manifest_at(
+    repository: &Repository,
+    names: &[ManifestName],
+    first: &ManifestName,
+) -> Result<Manifest, Error> {
+    for name in names.iter().filter(|name| name.index == first.index) {
+        if let Some(manifest) = repository.intact_manifest(name).await? {
+            return Ok(manifest);
+        }
+    }
+    repository.manifest(first).await
+}
+
 async fn build(
     config: &Config,
     repository: &Repository,
     plan: &Plan,
     staging: &Staging,
-    only: Option<&str>,
-) -> Result<(Restored, Definitions), Error> {
+    target: Target<'_>,
+) -> Result<Built, Error> {
+    let (only, destination) = match target {
+        Target::Local => (None, None),
+        Target::Bucket(destination) => (None, Some(destination)),
+        Target::Table(name) | Target::TableInPlace(name) => (Some(name), None),
+    };
     let identity =
         NewIdentity { node_id: config.node_id.unwrap_or(1), cluster_id: None, joined: false };
     let node = Claim::take(&staging.node())?.open(None, identity, config.machine.as_ref())?;
     let mut state = State::load(repository, &plan.base, &staging.scratch()).await?;
-    let bucket = claim_bucket(&node).await?;
-    let mut files = Files {
-        repository,
-        bucket,
-        written: BTreeSet::new(),
-        lost: BTreeSet::new(),
-        sorted: SortCache::new(staging.scratch()),
-    };
-    if let Some(next) = &plan.next {
-        files.download_all(&data_files(state.store.as_ref())?).await?;
-        Box::pin(roll_forward(&mut state, &mut files, next, plan.to)).await?;
-    }
     let store = Arc::clone(&state.store);
+    let check_destination = || destination.map_or(Ok(()), |it| it.check_against(store.as_ref()));
+    check_destination()?;
+    let mut files = Files::new(repository, claim_bucket(&node).await?, staging);
+    data_files(store.as_ref())?.iter().for_each(|file| files.add_stored(file));
+    if let Some(next) = &plan.next {
+        Box::pin(roll_forward(&mut state, &mut files, next, plan.to)).await?;
+        check_destination()?;
+    }
     let index = store.raft().applied.map_or(LogIndex(0), |applied| applied.index);
     let digest = store.digest().to_string();
     abort_uploads(&store, &files.lost)?;
-    let (needed, properties) = selected(state.store.as_ref(), only)?;
-    if plan.next.is_none() {
-        files.download_all(&needed).await?;
-    }
-    files.retain(&needed).await?;
+    let (needed, definitions) = selected(store.as_ref(), only)?;
+    files.check_provided(&needed)?;
     let tables = catalog::list(store.as_ref(), LogIndex::MAX)?.len() as u64;
-    let notices = blocking(move || detach(&store)).await?;
-    if only.is_some() {
-        pause_jobs(&state.store)?;
+    let (detached, into) = (Arc::clone(&store), destination.cloned());
+    let notices = blocking(move || detach(&detached, into.as_ref())).await?;
+    match target {
+        Target::Local | Target::Table(_) => files.copy_to_local(&needed).await?,
+        Target::TableInPlace(_) => files.check_stored(&needed).await?,
+        Target::Bucket(destination) => {
+            let bucket = destination.claim(config, &node, &store, staging.is_resumed).await?;
+            staging.keep()?;
+            Box::pin(files.copy_to_shared(&bucket, &needed)).await?;
+            let (store, scratch) = (Arc::clone(&store), staging.scratch());
+            blocking(move || relocate(&store, bucket.name(), &scratch)).await?;
+        }
     }
-    bootstrap(config, &node, Arc::clone(&state.store), state.log.clone()).await?;
+    if only.is_some() {
+        pause_jobs(&store)?;
+    }
+    bootstrap(config, &node, store, state.log.clone()).await?;
     let cluster_id = format!("{:032x}", node.identity().cluster_id);
-    Ok((
-        Restored { cluster_id, index, digest, tables, files: needed.len() as u64, notices },
-        properties,
-    ))
+    let restored =
+        Restored { cluster_id, index, digest, tables, files: needed.len() as u64, notices };
+    Ok(Built { restored, definitions, overlay: files.stored })
 }
 
 /// Returns the files of all tables, or the files and the properties of one.
@@ -181,21 +237,20 @@ async fn roll_forward(
     state.replay_to(last).await
 }
 
-impl Files<'_> {
-    async fn download_all(&mut self, files: &[DataFile]) -> Result<(), Error> {
-        let mut transfers = Vec::new();
-        for file in files {
-            transfers.push((file.digest.len_bytes, self.download(file).boxed()));
+impl<'a> Files<'a> {
+    fn new(repository: &'a Repository, local: Bucket, staging: &Staging) -> Self {
+        Self {
+            repository,
+            local,
+            sorted: SortCache::new(staging.scratch()),
+            stored: Overlay::new(&repository.bucket),
+            rebuilt: BTreeSet::new(),
+            lost: BTreeSet::new(),
         }
-        run_transfers(transfers).await?;
-        self.written.extend(files.iter().map(|file| file.key.clone()));
-        Ok(())
     }
 
-    async fn download(&self, file: &DataFile) -> Result<u64, Error> {
-        let bytes = self.repository.get(&file.object(), &file.description()).await?;
-        self.bucket.put_new(&file.key, bytes).await?;
-        Ok(file.digest.len_bytes)
+    fn add_stored(&mut self, file: &DataFile) {
+        self.stored.insert(file.key.clone(), file.object().key());
     }
 
     /// Provides a planned file. One that was deleted before the next backup is in no backup, and is
@@ -223,18 +278,18 @@ impl Files<'_> {
             if let FileContent::Erasure { input, .. } = plan.content { input } else { plan.file };
         if self.repository.has(&file.object()).await? {
             self.lost.remove(&id);
-            self.written.insert(file.key.clone());
-            return self.download(&file).await.map(drop);
+            self.add_stored(&file);
+            return Ok(());
         }
         let inputs = plan.compaction_inputs().unwrap_or(std::slice::from_ref(&id));
         if plan.is_by_reference() || inputs.iter().any(|input| self.lost.contains(input)) {
             self.lost.insert(id);
             return Ok(());
         }
-        self.written.insert(file.key.clone());
+        self.rebuilt.insert(file.key.clone());
         let context = FileContext {
             dataset: table,
-            bucket: self.bucket.clone(),
+            bucket: self.stored.over(&self.local),
             view: Arc::clone(store) as _,
             log: Arc::new(Rows { log: Some(state.log.clone()) }),
         };
@@ -246,21 +301,89 @@ impl Files<'_> {
         Err(fault(ErrorKind::Corrupt, message))
     }
 
-    /// Deletes the files that were needed only on the way.
-    async fn retain(&mut self, needed: &[DataFile]) -> Result<(), Error> {
-        let mut unneeded = std::mem::take(&mut self.written);
-        if let Some(file) = needed.iter().find(|file| !unneeded.remove(&file.key)) {
-            assert!(!self.lost.is_empty(), "every other attested file was provided");
-            let message = format!(
-                "the restore point needs {} that no backup has: its rows were written by reference, and it was deleted before the next backup",
-                file.description()
-            );
-            let hint =
-                "restore to a point before that write, to the next backup, or only another table";
-            return Err(fault_with_hint(ErrorKind::OutOfRange, message, hint));
+    fn check_provided(&self, needed: &[DataFile]) -> Result<(), Error> {
+        let is_provided = |key: &Path| self.stored.contains(key) || self.rebuilt.contains(key);
+        let Some(file) = needed.iter().find(|file| !is_provided(&file.key)) else { return Ok(()) };
+        assert!(!self.lost.is_empty(), "every other attested file was provided");
+        let message = format!(
+            "the restore point needs {} that no backup has: its rows were written by reference, and it was deleted before the next backup",
+            file.description()
+        );
+        let hint =
+            "restore to a point before that write, to the next backup, or only another table";
+        Err(fault_with_hint(ErrorKind::OutOfRange, message, hint))
+    }
+
+    /// Names a missing object before a query would fail on it.
+    async fn check_stored(&self, needed: &[DataFile]) -> Result<(), Error> {
+        let mut checks = Vec::new();
+        for file in needed.iter().filter(|file| self.stored.contains(&file.key)) {
+            let check = async move {
+                if self.repository.has(&file.object()).await? {
+                    return Ok(0);
+                }
+                let (key, what) = (file.object().key(), file.description());
+                Err(self.repository.corrupt(&key, &what, "is missing or truncated"))
+            };
+            checks.push((0, check.boxed()));
         }
-        for key in unneeded {
-            self.bucket.delete(&key).await?;
+        run_transfers(checks).await?;
+        self.delete_rebuilt(needed).await
+    }
+
+    async fn copy_to_local(&self, needed: &[DataFile]) -> Result<(), Error> {
+        let mut transfers = Vec::new();
+        for file in needed.iter().filter(|file| !self.rebuilt.contains(&file.key)) {
+            let download = async move {
+                self.local.put_new(&file.key, self.read(file).await?).await?;
+                Ok(file.digest.len_bytes)
+            };
+            transfers.push((file.digest.len_bytes, download.boxed()));
+        }
+        run_transfers(transfers).await?;
+        self.delete_rebuilt(needed).await
+    }
+
+    /// Copies the files through memory.
+    async fn copy_to_shared(&self, bucket: &Bucket, needed: &[DataFile]) -> Result<(), Error> {
+        delete_others(bucket, needed).await?;
+        let mut transfers = Vec::new();
+        for file in needed {
+            transfers.push((file.digest.len_bytes, retrying(self.upload(bucket, file)).boxed()));
+        }
+        run_transfers(transfers).await?;
+        self.delete_rebuilt(&[]).await
+    }
+
+    /// Writes a file and reads it back, unless an earlier attempt has left it intact.
+    async fn upload(&self, bucket: &Bucket, file: &DataFile) -> Result<u64, Error> {
+        let digest = Arc::new(storage_digest(&file.digest));
+        let copy = VerifiedFile::new(bucket.clone(), file.key.clone(), digest)?;
+        if bucket.head(&file.key).await?.is_some() {
+            match copy.verify_whole().await {
+                Err(error) if error.is_corruption() => bucket.delete(&file.key).await?,
+                checked => return Ok(checked.map(|()| 0)?),
+            }
+        }
+        bucket.put_new(&file.key, self.read(file).await?).await?;
+        copy.verify_whole().await?;
+        Ok(file.digest.len_bytes)
+    }
+
+    async fn read(&self, file: &DataFile) -> Result<Bytes, Error> {
+        match self.rebuilt.contains(&file.key) {
+            true => read_file(&self.local, &file.key, storage_digest(&file.digest), None).await,
+            false => self.repository.get(&file.object(), &file.description()).await,
+        }
+    }
+
+    /// Deletes the files that were needed only on the way.
+    async fn delete_rebuilt(&self, except: &[DataFile]) -> Result<(), Error> {
+        let kept: BTreeSet<&Path> = except.iter().map(|file| &file.key).collect();
+        for key in &self.rebuilt {
+            if !kept.contains(key) {
+                self.local.delete(key).await?;
+            }
         }
         Ok(())
     }

@@ -61,6 +61,10 @@ impl Scratch {
         builder.tempdir_in(parent).map(Self).map_err(|error| scratch_error(parent, error))
     }
 
+    pub(super) fn path(&self) -> &Path {
+        self.0.path()
+    }
+
     pub(super) fn snapshot(&self) -> PathBuf {
         self.0.path().join("snapshot")
     }

@@ -97,7 +97,7 @@ impl Error {
                 "`alluvium status` names the full disks; add space, or free some with `alluvium expire`"
             }
             _ if self.kind() == ErrorKind::Corrupt => {
-                "`alluvium verify` lists the corruption, and repairs what has an intact copy"
+                "`alluvium verify` lists the corruption, and repairs what has an intact copy; `alluvium file repair` also takes data files from a backup"
             }
             _ if alluvium_storage::Error::find_in(self)
                 .is_some_and(alluvium_storage::Error::is_transient) =>

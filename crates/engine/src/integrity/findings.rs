@@ -216,6 +216,12 @@ impl Integrity {
         }
     }
 
+    /// Clears the finding of a data file that was just read back intact, or discarded.
+    pub(crate) async fn resolve_file(&self, dataset: DatasetKey, file: FileId) {
+        self.findings.lock().remove(&Corrupt::File(dataset, file));
+        self.store_findings().await;
+    }
+
     /// Clears the findings that a complete `verify`, begun at `began_ns`, did not find again.
     pub(crate) fn clear_verified(&self, began_ns: u64) {
         let is_store_corrupt = self.cx.store.damage().is_some();

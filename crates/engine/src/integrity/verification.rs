@@ -78,7 +78,7 @@ impl Integrity {
 
     /// A member may still be writing files that are attested already. Those that it does not have in
     /// time are reported as missing.
-    pub(super) async fn await_files(&self, at: LogIndex) -> Result<(), Error> {
+    pub(crate) async fn await_files(&self, at: LogIndex) -> Result<(), Error> {
         let files = self.inventory.await_all_files(at, true);
         tokio::time::timeout(FILES_WAIT_MAX, files).await.unwrap_or(Ok(()))
     }

@@ -1,4 +1,4 @@
-//! The facade's methods for backups.
+//! The facade's methods for backups and lost data files.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,9 +7,11 @@ use alluvium_types::{BucketPlace, Role};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
+use crate::api::Caller;
 use crate::backup::create::BackupWriter;
 use crate::backup::job::BackupJob;
-use crate::backup::{Created, Retention, Schedule};
+use crate::backup::lost_files::FileRecovery;
+use crate::backup::{Created, Discarded, FileScope, Repaired, Retention, Schedule};
 use crate::error::Error;
 use crate::node::Node;
 
@@ -58,6 +60,44 @@ impl Node {
         let job = BackupJob::new(replica.runner.clone(), schedule);
         self.spawn(replica.periodic(Arc::new(writer), job).on_thread());
         Ok(())
+    }
+
+    fn file_recovery(&self) -> FileRecovery<'_> {
+        FileRecovery { tables: self.tables(), integrity: self.integrity() }
+    }
+
+    /// Reads the data files of `scope`, and puts back each one that is missing or corrupt: from
+    /// another member, the rescue bucket or the disk cache, by writing it again from its inputs, or
+    /// from `backups`. Only bytes with the hash in the log are accepted.
+    ///
+    /// # Errors
+    /// Without the admin role or a quorum; if a bucket or the location is unusable. A file without
+    /// a copy is no error: the result lists it without a source.
+    pub fn repair_files<'a>(
+        &'a self,
+        scope: &'a FileScope,
+        backups: Option<&'a BucketPlace>,
+    ) -> BoxFuture<'a, Result<Repaired, Error>> {
+        Box::pin(async move {
+            let recovery = self.file_recovery();
+            self.cx().unless_stopping(Box::pin(recovery.repair(scope, backups))).await
+        })
+    }
+
+    /// Discards the data files of `scope` that are missing or corrupt. Every table that uses one
+    /// loses its rows, and the history that needs it. Without the `confirmation` of an earlier
+    /// result, it is a dry run. It uses no sequence number.
+    ///
+    /// # Errors
+    /// Without the admin role or a quorum; if a bucket is unusable; if the confirmation is not that
+    /// of the files that are lost now, or there is an obstacle.
+    pub fn discard_files<'a>(
+        &'a self,
+        caller: &'a Caller,
+        scope: &'a FileScope,
+        confirmation: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Discarded, Error>> {
+        async move { self.file_recovery().discard(caller, scope, confirmation).await }.boxed()
     }
 
     /// Returns this node's backup schedule, if it has one.

@@ -317,6 +317,9 @@ pub struct LoadTable {
     /// For a table from a backup, which must not exist yet. Requires the admin role.
     #[prost(message, optional, tag = "4")]
     pub restored: ::core::option::Option<TableProperties>,
+    /// The bucket of a table that the load creates; `local` by default.
+    #[prost(string, optional, tag = "5")]
+    pub bucket: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LoadResponse {
@@ -1638,6 +1641,102 @@ pub struct CreateBackupResponse {
     /// What the backup lacks.
     #[prost(string, repeated, tag = "9")]
     pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Which data files to read. By default, all of the cluster.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FileScope {
+    /// Only those of this table and its history.
+    #[prost(string, optional, tag = "1")]
+    pub table: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only those with these IDs, unless it is empty.
+    #[prost(uint64, repeated, tag = "2")]
+    pub files: ::prost::alloc::vec::Vec<u64>,
+}
+/// A data file that is missing or corrupt.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LostFile {
+    #[prost(uint64, tag = "1")]
+    pub file: u64,
+    #[prost(string, tag = "2")]
+    pub bucket: ::prost::alloc::string::String,
+    /// Its rows, including those that were deleted by key since it was written.
+    #[prost(uint64, tag = "3")]
+    pub rows: u64,
+    /// The first and the last log entry that wrote one of them.
+    #[prost(uint64, tag = "4")]
+    pub first_index: u64,
+    #[prost(uint64, tag = "5")]
+    pub last_index: u64,
+    /// The known bounds of its key columns, or else of its clustering columns.
+    #[prost(string, repeated, tag = "6")]
+    pub key_ranges: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "7")]
+    pub tables: ::prost::alloc::vec::Vec<FileUser>,
+    /// Where an intact copy was found: `member`, `bucket`, `cache`, `rebuilt` or `backup`.
+    #[prost(string, optional, tag = "8")]
+    pub source: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A table that uses a data file.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FileUser {
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    /// Unset for the main branch.
+    #[prost(string, optional, tag = "2")]
+    pub branch: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "3")]
+    pub dropped: bool,
+    /// False if only its history, or an unfinished write, uses the file.
+    #[prost(bool, tag = "4")]
+    pub current: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RepairFilesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<FileScope>,
+    /// The location of backups, if any: an S3 bucket, or a directory on the node's machine.
+    #[prost(message, optional, tag = "2")]
+    pub place: ::core::option::Option<BucketPlace>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RepairFilesResponse {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// The number of files that were read.
+    #[prost(uint64, tag = "2")]
+    pub checked: u64,
+    /// The lost ones. Those with a source were put back.
+    #[prost(message, repeated, tag = "3")]
+    pub files: ::prost::alloc::vec::Vec<LostFile>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiscardFilesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<FileScope>,
+    /// That of a dry run. Without it, this is one.
+    #[prost(string, optional, tag = "3")]
+    pub confirmation: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiscardFilesResponse {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// False for a dry run.
+    #[prost(bool, tag = "2")]
+    pub discarded: bool,
+    #[prost(message, repeated, tag = "3")]
+    pub files: ::prost::alloc::vec::Vec<LostFile>,
+    /// What each table loses, and what to check first or afterwards.
+    #[prost(string, repeated, tag = "4")]
+    pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What must be resolved first.
+    #[prost(string, repeated, tag = "5")]
+    pub obstacles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Set by a dry run that found lost files and no obstacle.
+    #[prost(string, optional, tag = "6")]
+    pub confirmation: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiffBranchRequest {
@@ -3351,6 +3450,57 @@ pub mod lake_client {
                 .insert(GrpcMethod::new("alluvium.v1.Lake", "CreateBackup"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reads data files, and puts back those that are missing or corrupt. It is safe to retry.
+        pub async fn repair_files(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RepairFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RepairFilesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/RepairFiles",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "RepairFiles"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reads data files, and discards those that are missing or corrupt: their tables lose the rows,
+        /// and the history that needs them. It uses no sequence number.
+        pub async fn discard_files(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiscardFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiscardFilesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DiscardFiles",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DiscardFiles"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Drops a table and deletes its data at once, so that UNDROP TABLE cannot bring it back.
         pub async fn drop_and_purge(
             &mut self,
@@ -3868,6 +4018,23 @@ pub mod lake_server {
             request: tonic::Request<super::CreateBackupRequest>,
         ) -> std::result::Result<
             tonic::Response<super::CreateBackupResponse>,
+            tonic::Status,
+        >;
+        /// Reads data files, and puts back those that are missing or corrupt. It is safe to retry.
+        async fn repair_files(
+            &self,
+            request: tonic::Request<super::RepairFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RepairFilesResponse>,
+            tonic::Status,
+        >;
+        /// Reads data files, and discards those that are missing or corrupt: their tables lose the rows,
+        /// and the history that needs them. It uses no sequence number.
+        async fn discard_files(
+            &self,
+            request: tonic::Request<super::DiscardFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiscardFilesResponse>,
             tonic::Status,
         >;
         /// Drops a table and deletes its data at once, so that UNDROP TABLE cannot bring it back.
@@ -6251,6 +6418,90 @@ pub mod lake_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateBackupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/RepairFiles" => {
+                    struct RepairFilesSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::RepairFilesRequest>
+                    for RepairFilesSvc<T> {
+                        type Response = super::RepairFilesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RepairFilesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::repair_files(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RepairFilesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/DiscardFiles" => {
+                    struct DiscardFilesSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::DiscardFilesRequest>
+                    for DiscardFilesSvc<T> {
+                        type Response = super::DiscardFilesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiscardFilesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::discard_files(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiscardFilesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -140,9 +140,10 @@ impl Calls {
                 schema.fields.iter_mut().for_each(|field| field.id = alluvium_types::FieldId(0));
                 schema.validate().map_err(|error| rows_status(&error.into()))?;
             }
-            let options = RegisterOptions::keyed(&Vec::from_iter(
+            let mut options = RegisterOptions::keyed(&Vec::from_iter(
                 schema.key_columns.iter().map(String::as_str),
             ));
+            options.bucket = table.bucket.unwrap_or(options.bucket);
             let schema = alluvium_rows::to_arrow(&schema);
             let created = match table
                 .restored

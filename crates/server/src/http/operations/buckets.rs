@@ -8,7 +8,7 @@ use super::parameters::{
     SINCE,
 };
 use super::{COMMAND, Operation, READ, READ_BY_POST, json, plain};
-use crate::http::{backups, objects, storage};
+use crate::http::{backups, lost_files, objects, storage};
 
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
@@ -129,6 +129,26 @@ pub(super) static OPERATIONS: &[Operation] = &[
         gives: &[(200, &[json::<storage::BucketsHealth>()])],
         call: |call| storage::health(call).boxed(),
         ..READ
+    },
+    Operation {
+        path: "/storage/files/repair",
+        name: "repairFiles",
+        summary: "Puts back data files that are missing or corrupt, from a copy or a backup.",
+        headers: &[],
+        takes: &[json::<lost_files::RepairFiles>()],
+        gives: &[(200, &[json::<lost_files::FilesRepaired>()])],
+        call: |call| lost_files::repair(call).boxed(),
+        ..COMMAND
+    },
+    Operation {
+        path: "/storage/files/discard",
+        name: "discardFiles",
+        summary: "Discards the rows of lost data files, or reports what that would lose.",
+        headers: &[ACTOR],
+        takes: &[json::<lost_files::DiscardFiles>()],
+        gives: &[(200, &[json::<lost_files::FilesDiscarded>()])],
+        call: |call| lost_files::discard(call).boxed(),
+        ..COMMAND
     },
     Operation {
         path: "/backups",
