@@ -60,7 +60,7 @@ test("a bucket that is down is one alarm, and the data is not called safe", asyn
   const path = join(cluster.directory, "lake");
   mkdirSync(path);
   await cluster.run(1, "bucket", "add", "lake", `file://${path}`);
-  await cluster.write("CREATE TABLE t (n bigint) WITH (bucket = 'lake', seal_rows = 1)");
+  await cluster.write("CREATE TABLE t (n bigint) WITH (bucket = 'lake', seal_after = '1 second')");
   await cluster.write("INSERT INTO t VALUES (1)");
   await cluster.run(1, "seal", "t");
   await ui.open(2);
