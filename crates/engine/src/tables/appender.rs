@@ -2,12 +2,14 @@
 //! together.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use alluvium_query::Pending;
 use alluvium_rows::{omitted, slice_bytes};
 use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::FileContent;
 use alluvium_stdx::plant::is_awake;
-use alluvium_types::limits::BODY_BYTES_MAX;
+use alluvium_types::limits::{BODY_BYTES_MAX, SEAL_BYTES};
 use alluvium_types::{DatasetKey, LogIndex, Rejection, Schema};
 use arrow::buffer::BooleanBuffer;
 use arrow::record_batch::RecordBatch;
@@ -18,7 +20,7 @@ use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::replay::{Operation, RequestHash, sequence_conflict};
 use crate::log::targets::Target;
-use crate::runtime::write_budget::{COMMITS, Permit, WAITING_ROWS};
+use crate::runtime::write_budget::{COMMITS, FILES, Permit, WAITING_ROWS};
 use crate::tables::ddl::Tables;
 use crate::tables::defaults::COMPUTED_BYTES_MAX;
 use crate::tables::upload::Upload;
@@ -38,6 +40,9 @@ mod request;
 const PART_BYTES: u64 = BODY_BYTES_MAX as u64 / 2;
 /// Arrow bytes that one upsert may have: its rows are sorted by key in memory before they are proposed.
 const UPSERT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
+
+/// How long a large commit waits for seals, whose bucket may be slow.
+const SEAL_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Collects batches that become visible atomically. Dropping it unfinished discards them and
 /// releases their space.
@@ -315,7 +320,7 @@ impl Appender {
             0 => None,
             _ => {
                 let buffers = vec![std::mem::take(&mut self.buffered)];
-                Box::pin(add_buffered(&mut write.tables, buffers)).await?
+                Box::pin(add_buffered(&self.tables, &mut write.tables, buffers)).await?
             }
         };
         reads.add_expected(&self.caller, write.tables[0].dataset());
@@ -388,16 +393,21 @@ impl Appender {
 
 /// Gives each table its buffered rows. If they are many, it waits for the memory of their commit.
 async fn add_buffered(
-    tables: &mut [TableWrite],
+    tables: &Tables,
+    writes: &mut [TableWrite],
     buffers: Vec<Buffer>,
 ) -> Result<Option<Permit<'static>>, Error> {
     let bytes = buffers.iter().map(Buffer::bytes).sum::<u64>();
     let mut permit = None;
     if PART_BYTES < bytes {
-        let uploads = Vec::from_iter(tables.iter_mut().map(|it| &mut it.upload));
+        let uploads = Vec::from_iter(writes.iter_mut().map(|it| &mut it.upload));
         permit = Some(Upload::take_permit(uploads, &COMMITS, bytes).await?);
+        // A seal takes no share, and a small budget has no capacity for one beside this commit.
+        if FILES.input_bytes_max().is_some_and(|it| it < SEAL_BYTES) {
+            tokio::time::timeout(SEAL_WAIT_MAX, await_seals(tables)).await.unwrap_or(Ok(()))?;
+        }
     }
-    for (table, buffer) in tables.iter_mut().zip(buffers) {
+    for (table, buffer) in writes.iter_mut().zip(buffers) {
         if 0 < buffer.rows()
             && let Some(rows) = read_all(buffer).await?.joined()?
         {
@@ -405,6 +415,20 @@ async fn add_buffered(
         }
     }
     Ok(permit)
+}
+
+/// Waits until the planned seals are written, or have failed.
+async fn await_seals(tables: &Tables) -> Result<(), Error> {
+    for (dataset, file) in catalog::planned(tables.cx.view())? {
+        let plan = catalog::file(tables.cx.view(), dataset, file, LogIndex::MAX)?;
+        if plan.is_some_and(|it| matches!(it.content, FileContent::Seal { .. })) {
+            match tables.inventory.await_file(dataset, file).await {
+                Ok(_) | Err(Error::JobFailed { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Reads buffered rows, which were checked before.

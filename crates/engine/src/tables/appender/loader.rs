@@ -463,7 +463,8 @@ impl Loader {
     pub(crate) async fn commit(mut self, last: Option<Step>) -> Result<Loaded, Error> {
         self.end_table().await?;
         let buffers = std::mem::take(&mut self.buffers);
-        let _permit = Box::pin(add_buffered(&mut self.write.tables, buffers)).await?;
+        let adding = add_buffered(&self.appender.tables, &mut self.write.tables, buffers);
+        let _permit = Box::pin(adding).await?;
         let Self { caller, appender: Appender { tables, .. }, mut write, may_differ, .. } = self;
         let Step::Lineage(dataset, origin) = write.last_steps[0].clone() else {
             unreachable!("the first table has its lineage")
