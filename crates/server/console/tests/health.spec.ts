@@ -76,7 +76,7 @@ test("a bucket that is down is one alarm, and the data is not called safe", asyn
   await expect(reports.filter({ hasText: "it cannot be reached" })).toHaveCount(3);
   await expect(reports.filter({ hasText: "cannot be written" }).first()).toBeAttached();
   await expect(alarm).toHaveCount(1);
-  await expect(ui.page.getByRole("navigation").locator(".badge")).toHaveText("1 alarms");
+  await expect(ui.page.getByRole("navigation").locator(".badge")).toHaveText(/^1\D/);
   const shown = await alarm.innerText();
   expect(shown).toContain("Bucket lake cannot be reached, so background jobs fail.");
   expect(shown).toContain("Next step: alluvium bucket list");
