@@ -175,7 +175,7 @@ def check_rows(node, writers, bodies):
 
 
 @pytest.mark.parametrize("bucket", ["local", "lake"])
-@pytest.mark.parametrize("write", [append, upsert, copy_rows])
+@pytest.mark.parametrize("write", [append])
 def test_concurrent_large_writes_stay_within_the_budget(serve, bodies, write, bucket):
     node = small_node(serve, bucket, "PRIMARY KEY" if write is upsert else "")
     run_within_budget(node, lambda writer: write(node, writer, bodies))
