@@ -43,7 +43,7 @@ pub(crate) fn spawn<F: Future + 'static>(future: F) -> Handle<F::Output> {
         // Nobody may wait for it.
         drop(sender.send(future.await));
     };
-    world::spawn_here(Box::pin(task));
+    world::spawn_here(std::any::type_name::<F>(), Box::pin(task));
     Handle(receiver)
 }
 
@@ -56,7 +56,7 @@ pub struct Started;
 /// # Errors
 /// None: the system's version has them.
 pub fn thread(
-    _name: &'static str,
+    name: &'static str,
     work: impl FnOnce() + Send + 'static,
 ) -> std::io::Result<Started> {
     let took = Duration::from_nanos(world::with(|state| state.prng.below(WORK_NS_MAX)));
@@ -64,6 +64,6 @@ pub fn thread(
         Sleep::lasting(took).await;
         work();
     };
-    world::spawn_here(Box::pin(task));
+    world::spawn_here(name, Box::pin(task));
     Ok(Started)
 }

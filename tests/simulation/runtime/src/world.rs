@@ -3,7 +3,7 @@
 //! A harness holds the [`World`] and drives it; everything else reaches the state through the
 //! thread. Invariant: nothing is polled, woken or dropped while the state is borrowed.
 
-use std::any::Any;
+use std::any::{Any, type_name_of_val};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -70,6 +70,8 @@ impl Wake for TaskWaker {
 
 struct Task {
     process: Process,
+    /// The type of its future, which tells where it was started.
+    name: &'static str,
     life: u64,
     /// Nothing while it is polled.
     future: Option<LocalBoxFuture<'static, ()>>,
@@ -179,13 +181,13 @@ impl State {
         std::mem::replace(&mut self.timers, later)
     }
 
-    fn spawn(&mut self, process: Process, future: LocalBoxFuture<'static, ()>) {
+    fn spawn(&mut self, process: Process, name: &'static str, future: LocalBoxFuture<'static, ()>) {
         let place = self.free.pop().unwrap_or(self.tasks.len());
         self.lives += 1;
         let id = (place, self.lives);
         let woken = Arc::clone(&self.woken);
         let waker = Arc::new(TaskWaker { task: id, is_woken: AtomicBool::new(true), woken });
-        let task = Task { process, life: self.lives, future: Some(future), waker };
+        let task = Task { process, name, life: self.lives, future: Some(future), waker };
         match self.tasks.get_mut(place) {
             Some(free) => *free = Some(task),
             None => self.tasks.push(Some(task)),
@@ -256,8 +258,8 @@ pub fn here_and_now() -> (Duration, Process) {
 }
 
 /// Starts a task of the current process.
-pub(crate) fn spawn_here(future: LocalBoxFuture<'static, ()>) {
-    with(|state| state.spawn(state.current, future));
+pub(crate) fn spawn_here(name: &'static str, future: LocalBoxFuture<'static, ()>) {
+    with(|state| state.spawn(state.current, name, future));
 }
 
 /// Drops a timer. A thread that ends has none any more.
@@ -292,7 +294,7 @@ impl World {
 
     /// Starts a task of a process.
     pub fn spawn(&self, process: Process, future: impl Future<Output = ()> + 'static) {
-        with(|state| state.spawn(process, Box::pin(future)));
+        with(|state| state.spawn(process, type_name_of_val(&future), Box::pin(future)));
     }
 
     /// Has the clock of a process run at another rate, in thousandths. Before its first task is polled: a clock does not
@@ -317,12 +319,11 @@ impl World {
         far.into_values().for_each(Waker::wake);
     }
 
-    /// Returns how many tasks a process has.
+    /// Returns the names of a process's tasks.
     #[must_use]
-    pub fn tasks_of(&self, process: Process) -> usize {
-        let is_of =
-            |task: &&Option<Task>| task.as_ref().is_some_and(|task| task.process == process);
-        with(|state| state.tasks.iter().filter(is_of).count())
+    pub fn tasks_of(&self, process: Process) -> Vec<&'static str> {
+        let name = |task: &Task| (task.process == process).then_some(task.name);
+        with(|state| state.tasks.iter().flatten().filter_map(name).collect())
     }
 
     /// Holds all tasks of a process.

@@ -38,7 +38,8 @@ impl Cluster {
     }
 
     fn is_served(&self) -> bool {
-        self.clients.iter().all(Client::is_done)
+        let mut lives = self.members().filter_map(|(_, machine)| machine.life.as_ref());
+        self.clients.iter().all(Client::is_done) && !lives.any(|life| life.has_callers())
     }
 
     /// Returns the machines that belong to the cluster.
@@ -90,11 +91,7 @@ impl Cluster {
             if let Some(life) = &machine.life {
                 // Each caller is a task there, and their number is the harness's doing.
                 let callers = self.answers.open_at(life.process);
-                check_tasks(
-                    *id,
-                    self.world.tasks_of(life.process).saturating_sub(callers),
-                    is_idle,
-                )?;
+                check_tasks(*id, &self.world.tasks_of(life.process), callers, is_idle)?;
                 check_log(*id, &life.service.borrow(), machine.options().cache_bytes)?;
             }
         }

@@ -109,6 +109,8 @@ pub(super) struct Life {
     pub(super) service: Rc<RefCell<SteppedService>>,
     /// Which works are under way: one of each kind.
     busy: [Rc<Cell<bool>>; 3],
+    /// Each request of the workload on files holds a clone until it returns.
+    callers: Rc<()>,
     /// Held, so that hints find a reader, until jobs read them.
     pub(super) effects: Option<mpsc::Receiver<Vec<Effect>>>,
 }
@@ -117,6 +119,10 @@ impl Life {
     /// Says whether its disk has nothing to do.
     pub(super) fn is_quiet(&self) -> bool {
         !self.service.borrow().wants_write()
+    }
+
+    pub(super) fn has_callers(&self) -> bool {
+        1 < Rc::strong_count(&self.callers)
     }
 }
 
@@ -259,6 +265,7 @@ impl Cluster {
             log: log.clone(),
             service: Rc::new(RefCell::new(service)),
             busy: Default::default(),
+            callers: Rc::default(),
             effects: Some(effects),
         });
         self.world.set_rate(process, machine.rates[1]);
@@ -323,6 +330,17 @@ impl Cluster {
     pub(super) fn life(&mut self, process: Process) -> Option<&mut Life> {
         let life = self.machines.get_mut(&machine_of(process))?.life.as_mut();
         life.filter(|life| life.process == process)
+    }
+
+    /// Runs a request in a process. The run does not end before it returns.
+    pub(super) fn spawn_caller(&self, process: Process, request: impl Future + 'static) {
+        let life = self.machines.get(&machine_of(process)).and_then(|it| it.life.as_ref());
+        let caller = life.map(|life| Rc::clone(&life.callers));
+        self.world.spawn(process, async move {
+            // What fails is as good as never requested.
+            drop(request.await);
+            drop(caller);
+        });
     }
 
     pub(super) fn started(&mut self, process: Process, started: Started) -> Result<(), Violation> {

@@ -11,10 +11,20 @@ const IDLE_TASKS_MAX: usize = 100;
 /// Appends that wait for a disk, however slow: a few bursts, far below the limit at which the log makes callers wait.
 const WAITING_MAX: usize = 1_000;
 
-/// Judges how many tasks a process has.
-pub(crate) fn check_tasks(node: u64, tasks: usize, is_idle: bool) -> Result<(), Violation> {
+/// Judges how many tasks a process has, besides those of `callers`.
+pub(crate) fn check_tasks(
+    node: u64,
+    names: &[&str],
+    callers: usize,
+    is_idle: bool,
+) -> Result<(), Violation> {
+    let tasks = names.len().saturating_sub(callers);
     let most = if is_idle { IDLE_TASKS_MAX } else { TASKS_MAX };
-    hold("INV-R19", tasks <= most, || format!("node {node} has {tasks} tasks, more than {most}"))
+    hold("INV-R19", tasks <= most, || {
+        let counted =
+            names.iter().map(|name| (names.iter().filter(|it| *it == name).count(), name));
+        format!("node {node} has {tasks} tasks, more than {most}; most are {:?}", counted.max())
+    })
 }
 
 /// Judges what a log has in memory.

@@ -85,9 +85,8 @@ impl Cluster {
     /// Proposes a command where somebody leads, as far as is known.
     pub(super) fn have_done(&mut self, command: Command, body: Vec<u8>) {
         let Some((process, node)) = self.leading_node() else { return };
-        self.world.spawn(process, async move {
-            // What fails is as good as never asked.
-            drop(node.propose(&Caller::named("user"), command, &body).await);
+        self.spawn_caller(process, async move {
+            node.propose(&Caller::named("user"), command, &body).await
         });
     }
 
@@ -162,8 +161,8 @@ impl Cluster {
         let to = if record.bucket == DEFAULT_BUCKET { super::COMMON } else { DEFAULT_BUCKET };
         let numbers = [super::machine_of(process), record.dataset.incarnation.0, 0];
         self.trace.count(self.world.now(), "move", numbers);
-        self.world.spawn(process, async move {
-            drop(node.move_dataset(&Caller::named("operator"), record.name.as_str(), to).await);
+        self.spawn_caller(process, async move {
+            node.move_dataset(&Caller::named("operator"), record.name.as_str(), to).await
         });
     }
 

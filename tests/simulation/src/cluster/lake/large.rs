@@ -56,14 +56,14 @@ impl Cluster {
                 ..table("combined", &mut lake.prng)
             };
             let append = super::combined::append(write.node, table, write.number, pause, !commits);
-            self.world.spawn(process, async move { drop(Box::pin(append).await) });
+            self.spawn_caller(process, Box::pin(append));
             return;
         }
         let name = format!("built{}", lake.prng.below(TABLES));
         let Some(dataset) = dataset_of(&store, &name).map(|it| it.dataset) else {
             let mut table = table(&name, &mut lake.prng);
             table.options.seal_rows = SEAL_ROWS;
-            self.world.spawn(process, async move { drop(Box::pin(write.create(table)).await) });
+            self.spawn_caller(process, async move { Box::pin(write.create(table)).await });
             return;
         };
         let mut files =
@@ -80,8 +80,8 @@ impl Cluster {
             return self.have_done(sort, Vec::new());
         }
         let snapshot = LogIndex(applied.saturating_sub(lake.prng.below(64)));
-        self.world.spawn(process, async move {
-            drop(Box::pin(write.rewrite(dataset, snapshot, steps)).await)
+        self.spawn_caller(process, async move {
+            Box::pin(write.rewrite(dataset, snapshot, steps)).await
         });
     }
 }

@@ -103,6 +103,7 @@ impl Cluster {
         });
         let (serving, prng) = (Vec::from_iter(serving), &mut lake.prng);
         let contested = prng.below(STREAMS);
+        let mut writers = Vec::new();
         for nth in 0..2 {
             let Some((process, node, store)) = prng.pick(&serving).cloned() else { return };
             let other = (contested + 1 + nth) % STREAMS;
@@ -122,7 +123,10 @@ impl Cluster {
             lake.written += 2;
             let table = table.clone();
             let writer = Writer { node, store, table, mode, number, streams, expected, pause };
-            self.world.spawn(process, async move { drop(Box::pin(writer.run()).await) });
+            writers.push((process, writer));
+        }
+        for (process, writer) in writers {
+            self.spawn_caller(process, async move { Box::pin(writer.run()).await });
         }
     }
 }
