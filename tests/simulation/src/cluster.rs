@@ -15,6 +15,7 @@ use alluvium_stdx::Prng;
 use alluvium_types::DatasetKey;
 
 use crate::invariants::{Acknowledged, Answers, Judge, Reads, Sights, Violation, hold};
+use crate::lasting::Lasting;
 use crate::plan::{Network, Plan};
 use crate::trace::Trace;
 
@@ -24,6 +25,7 @@ mod commands;
 mod ending;
 mod harm;
 mod lake;
+mod lasting_faults;
 mod lives;
 mod machine;
 mod mischief;
@@ -89,6 +91,8 @@ enum Event {
     Retry(usize, u64),
     /// Something is done about data files.
     Lake(Errand),
+    /// The next step of a run with a lasting fault.
+    Probe(Lasting),
 }
 
 /// What tasks have to say to the harness.
@@ -201,7 +205,7 @@ impl Cluster {
             reads: Reads::default(),
             arrivals: BTreeMap::new(),
             trace: Trace::new(has_text),
-            lake: Lake::of_seed(plan.seed),
+            lake: Lake::of_plan(&plan),
             plan,
         };
         for node in 1..=cluster.plan.nodes {
@@ -306,6 +310,7 @@ impl Cluster {
             Event::GiveUp(client, attempt) => self.give_up(client, attempt),
             Event::Retry(client, attempt) => self.retry(client, attempt),
             Event::Lake(errand) => self.run_errand(errand),
+            Event::Probe(fault) => return self.probe(fault),
         }
         Ok(())
     }

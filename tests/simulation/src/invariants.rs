@@ -28,6 +28,7 @@ mod members;
 pub(crate) mod model;
 mod order;
 mod pointers;
+pub(crate) mod progress;
 mod purged;
 mod quorum;
 mod readable;

@@ -5,6 +5,7 @@
 //! faults, and then all faults end: it must come together again, serve, and have lost nothing.
 //!
 //! Some runs have data files, too: the product's jobs make, rewrite and delete them in simulated buckets.
+//! Those with a [`Lasting`] fault must also serve before it ends.
 //!
 //! **Does not** simulate the metadata store's disk, but that it may be full: [`MemoryStore`](alluvium_state_machine::MemoryStore)
 //! forgets what it had not flushed. Snapshots are real files, which a crash leaves as they are.
@@ -20,6 +21,7 @@ extern crate plain_object_store as object_store;
 
 mod cluster;
 mod invariants;
+mod lasting;
 mod less;
 mod objects;
 mod plan;
@@ -29,6 +31,7 @@ mod sweep;
 mod trace;
 
 pub use invariants::Violation;
+pub use lasting::Lasting;
 pub use less::Less;
 pub use plan::{Mischief, Network, Plan};
 pub use sweep::{Outcome, Sweep, run, search, shrink, sweep};

@@ -9,6 +9,8 @@ use std::time::Duration;
 use alluvium_simulated_raft::Timings;
 use alluvium_stdx::Prng;
 
+use crate::lasting::Lasting;
+
 /// A kind of fault, or of work that an operator does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mischief {
@@ -259,6 +261,8 @@ pub struct Plan {
     pub is_worn: bool,
     /// Whether datasets are moved between buckets, and leaders taken for gone.
     pub is_restless: bool,
+    /// The only fault of a run that checks progress.
+    pub lasting: Option<Lasting>,
     /// Faults that are left out, by their numbers.
     pub skipped: BTreeSet<u64>,
 }
@@ -287,6 +291,9 @@ impl Plan {
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         let mut prng = Prng::from_seed(seed ^ 0x706c_616e);
+        if let Some(fault) = Lasting::of_seed(seed) {
+            return Self::with_lasting(seed, fault, &mut prng);
+        }
         let nodes = *prng.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5, 5]).expect("there are some");
         let clients = 1 + prng.below(5);
         let chaos = Duration::from_millis(1_000 + prng.below(9_000));
@@ -333,6 +340,29 @@ impl Plan {
             second_rots: SECOND_ROTS,
             is_worn,
             is_restless,
+            lasting: None,
+            skipped: BTreeSet::new(),
+        }
+    }
+
+    fn with_lasting(seed: u64, fault: Lasting, prng: &mut Prng) -> Self {
+        Self {
+            seed,
+            nodes: if fault == Lasting::MinorityLeader || prng.one_in(2) { 5 } else { 3 },
+            clients: 1,
+            // The run ends the fault itself, once it has checked its requests.
+            chaos: Duration::MAX,
+            pause_ms: 60_000,
+            // The default, which the engine's own timeouts assume.
+            timings: Timings::of_heartbeat(100),
+            network: Network::CALM,
+            mischief: Vec::new(),
+            first_kinds: 0,
+            skew: 0,
+            second_rots: 0,
+            is_worn: false,
+            is_restless: false,
+            lasting: Some(fault),
             skipped: BTreeSet::new(),
         }
     }

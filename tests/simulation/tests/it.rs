@@ -1,11 +1,16 @@
 //! Seeds: the same one twice, those that ever failed, and some that are new.
 
-use alluvium_simulation::{Less, Plan, run, sweep};
+use alluvium_simulation::{Lasting, Less, Plan, run, sweep};
 
 /// Seeds that failed once, each with what was wrong.
 const FAILED: &str = include_str!("../seeds.txt");
 /// Seeds of an ordinary run.
 const SEEDS: u64 = 12;
+
+fn sweep_seeds() -> u64 {
+    let seeds = std::env::var("ALLUVIUM_SIMULATION_SEEDS");
+    seeds.map_or(SEEDS, |seeds| seeds.parse().expect("a number of seeds"))
+}
 
 #[test]
 fn a_seed_gives_the_same_run_to_the_byte() {
@@ -36,10 +41,19 @@ fn seeds_that_failed_once_do_not_fail_again() {
 
 #[test]
 fn no_seed_of_a_short_sweep_fails() {
-    let seeds = std::env::var("ALLUVIUM_SIMULATION_SEEDS");
-    let seeds = seeds.map_or(SEEDS, |seeds| seeds.parse().expect("a number of seeds"));
-    let swept = sweep(1, seeds, alluvium_stdx::spawn::workers());
+    let swept = sweep(1, sweep_seeds(), alluvium_stdx::spawn::workers());
     assert_eq!(swept.failed, [], "cargo xtask sim --seed N");
+}
+
+#[test]
+fn a_cluster_serves_while_each_kind_of_lasting_fault_lasts() {
+    let seeds = (sweep_seeds() / 4).max(Lasting::ALL.len() as u64);
+    let swept = sweep(Lasting::SEEDS.start, seeds, alluvium_stdx::spawn::workers());
+    assert_eq!(swept.failed, [], "cargo xtask sim --seed N");
+    for fault in Lasting::ALL {
+        assert!(swept.injected.contains_key(fault.name()), "no run has {fault:?}");
+    }
+    assert!(0 < swept.counts["lasting: healthy majorities"], "no progress was required");
 }
 
 #[test]

@@ -160,6 +160,14 @@ impl SimulatedReplica {
         proposer.propose(caller, command, body).await
     }
 
+    /// Returns an index at which a read here sees every acknowledged write.
+    ///
+    /// # Errors
+    /// If no leader confirms it in time.
+    pub async fn read_index(&self) -> Result<LogIndex, Error> {
+        self.replica.proposer.linearizable().await
+    }
+
     /// Plans and writes a file by reference from parts of one row each. Returns the command that
     /// stages it.
     ///

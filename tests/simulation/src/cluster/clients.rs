@@ -389,6 +389,8 @@ impl Cluster {
         if let Some(client) = self.clients.get_mut(at) {
             client.doing = None;
         }
-        self.within(40_000, Event::Begin(at));
+        // A lasting fault takes much time, and few operations suffice to check its safety.
+        let is_slow = self.plan.lasting.is_some() && self.phase == Phase::Chaos;
+        self.within(if is_slow { 2_000_000 } else { 40_000 }, Event::Begin(at));
     }
 }

@@ -28,7 +28,7 @@ use super::machine::{CLUSTER, Machine, chain, machine_of};
 use super::{Cluster, Event, Note, Phase};
 use crate::invariants::{Files, Life, Violation, hold};
 use crate::objects::Objects;
-use crate::plan::Mischief;
+use crate::plan::{Mischief, Plan};
 
 mod clones;
 mod combined;
@@ -36,12 +36,14 @@ mod erasure;
 mod errands;
 mod keyed;
 mod large;
+mod probing;
 mod reading;
 mod search;
 mod spoils;
 mod streams;
 
 pub(super) use errands::Errand;
+use probing::{Probed, Probing};
 use reading::Answer;
 use spoils::Spoiled;
 
@@ -69,6 +71,7 @@ pub(super) struct Lake {
     /// Who reads now, as of which index, by numbers.
     reads: BTreeMap<u64, (Process, LogIndex)>,
     read: u64,
+    probing: Probing,
 }
 
 /// What tasks have to say of files.
@@ -76,6 +79,7 @@ pub(super) enum Told {
     /// With the part of the run in which it began.
     Opened((Process, Phase), Box<Result<SimulatedReplica, String>>, mpsc::Receiver<Vec<Effect>>),
     Read(u64, Answer),
+    Probed(Probed),
 }
 
 /// The seams of a machine below the jobs.
@@ -126,8 +130,9 @@ impl Lake {
     /// Returns what a run has of files; nothing in most runs.
     ///
     /// Not drawn: it would be another run for every seed that ever failed.
-    pub(super) fn of_seed(seed: u64) -> Option<Box<Self>> {
-        matches!(seed % 8, 4 | 6 | 7).then(|| {
+    pub(super) fn of_plan(plan: &Plan) -> Option<Box<Self>> {
+        let seed = plan.seed;
+        (matches!(seed % 8, 4 | 6 | 7) || plan.lasting.is_some()).then(|| {
             let mut prng = Prng::from_seed(seed ^ 0x6c61_6b65);
             Box::new(Self {
                 hosts: Hosts::default(),
@@ -144,6 +149,7 @@ impl Lake {
                 spoiled: None,
                 reads: BTreeMap::new(),
                 read: 0,
+                probing: Probing::default(),
                 prng,
             })
         })
@@ -244,6 +250,7 @@ impl Cluster {
                 }
                 self.take_answer(answer)
             }
+            Told::Probed(probed) => self.take_probed(probed),
         }
     }
 
@@ -303,6 +310,9 @@ impl Cluster {
 
     /// Begins with work on files, and with faults of the bucket that all nodes see.
     pub(super) fn begin_lake(&mut self) {
+        if let Some(fault) = self.plan.lasting {
+            return self.after(Duration::ZERO, Event::Probe(fault));
+        }
         let Some(lake) = &mut self.lake else { return };
         let rates = if lake.prng.one_in(3) { FaultRates::NONE } else { FaultRates::BAD_DAY };
         let slow_one_in = if lake.prng.one_in(2) { 0 } else { 40 };

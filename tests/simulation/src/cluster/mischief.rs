@@ -163,7 +163,7 @@ impl Cluster {
         store.flush().expect("a store in memory has no faults").is_some()
     }
 
-    fn pause(&mut self, id: u64, lasts: Duration) -> bool {
+    pub(super) fn pause(&mut self, id: u64, lasts: Duration) -> bool {
         let machine = self.machines.get(&id).expect("machines stay");
         let Some(process) = machine.life.as_ref().map(|life| life.process) else { return false };
         self.world.pause(process);

@@ -15,7 +15,7 @@ impl Cluster {
         }
     }
 
-    fn is_cut(&self, from: u64, to: u64) -> bool {
+    pub(super) fn is_cut(&self, from: u64, to: u64) -> bool {
         self.cuts.values().any(|cut| cut.contains(&(from, to)))
     }
 

@@ -278,7 +278,7 @@ pub(super) fn table(name: &str, prng: &mut Prng) -> Register {
     }
 }
 
-fn upsert(dataset: DatasetKey, number: u64, prng: &mut Prng) -> (Command, Vec<u8>) {
+pub(super) fn upsert(dataset: DatasetKey, number: u64, prng: &mut Prng) -> (Command, Vec<u8>) {
     let row = Row { client: WRITER, number, key: prng.below(KEYS) };
     let length = usize::try_from(24 + prng.below(200)).expect("short");
     let mut body = row.to_bytes(length);
