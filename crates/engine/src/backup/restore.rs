@@ -8,6 +8,7 @@ use alluvium_materialize::{FileContext, SortCache, file_key, storage_digest};
 use alluvium_state_machine::record::{FileContent, FileState};
 use alluvium_state_machine::{MetaStore as _, View, catalog};
 use alluvium_storage::{Bucket, VerifiedFile};
+use alluvium_types::limits::LOG_TIME_AHEAD_MS_MAX;
 use alluvium_types::{Attest, AttestOutcome, BucketPlace, ErrorKind, FileId, LogIndex, SequenceId};
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -83,20 +84,20 @@ pub(super) async fn run(
 ) -> Result<Built, Error> {
     check_segment_bytes(config)?;
     let repository = Repository::open(config.machine.as_ref(), place)?;
-    let plan = plan(&repository, to).await?;
+    let plan = plan(&repository, to, config.machine.clock().wall_ms()).await?;
     let staging = Staging::begin(&config.data_dir, matches!(target, Target::Bucket(_)))?;
     let built = Box::pin(build(config, &repository, &plan, &staging, target)).await?;
     blocking(move || staging.publish()).await?;
     Ok(built)
 }
 
-async fn plan(repository: &Repository, to: RestorePoint) -> Result<Plan, Error> {
+async fn plan(repository: &Repository, to: RestorePoint, now_ms: u64) -> Result<Plan, Error> {
     let names = repository.some_names().await?;
     let uncovered = |message| fault_with_hint(ErrorKind::OutOfRange, message, LIST_HINT);
     let covering = match to {
         RestorePoint::Newest => names.last(),
         RestorePoint::Index(index) => names.iter().find(|name| index <= name.index),
-        RestorePoint::Time(time_ms) => names.iter().find(|name| time_ms <= name.time_ms),
+        RestorePoint::Time(time_ms) => first_since(&names, time_ms, now_ms),
     };
     let Some(covering) = covering else {
         return Err(uncovered("the restore point is after the newest backup".to_owned()));
@@ -127,6 +128,25 @@ async fn plan(repository: &Repository, to: RestorePoint) -> Result<Plan, Error> 
             format!("the restore point is before the oldest backup, at index {}", manifest.index)
         }
     }))
+}
+
+/// Returns the first backup from a time on. One whose time is in the future, or after that of a
+/// later backup, was made while a clock was ahead, and is skipped.
+fn first_since(names: &[ManifestName], time_ms: u64, now_ms: u64) -> Option<&ManifestName> {
+    let (mut first, mut next_ms) = (None, now_ms);
+    for name in names.iter().rev() {
+        if name.time_ms <= next_ms.saturating_add(LOG_TIME_AHEAD_MS_MAX) {
+            next_ms = next_ms.min(name.time_ms);
+            first = Some(name).filter(|it| time_ms <= it.time_ms).or(first);
+        }
+    }
+    first
+}
+
+fn time_is_unknown() -> Error {
+    let message =
+        "a clock was wrong, so the times of the changes around the restore point are unknown";
+    fault_with_hint(ErrorKind::OutOfRange, message.to_owned(), "give a log index with --to")
 }
 
 /// Returns the first intact manifest with the index of `first`. All of them have the same state.
@@ -165,7 +185,14 @@ async fn build(
     let mut files = Files::new(repository, claim_bucket(&node).await?, staging);
     data_files(store.as_ref())?.iter().for_each(|file| files.add_stored(file));
     if let Some(next) = &plan.next {
-        Box::pin(roll_forward(&mut state, &mut files, next, plan.to)).await?;
+        Box::pin(roll_forward(
+            &mut state,
+            &mut files,
+            next,
+            plan.to,
+            config.machine.clock().wall_ms(),
+        ))
+        .await?;
         check_destination()?;
     }
     let index = store.raft().applied.map_or(LogIndex(0), |applied| applied.index);
@@ -217,6 +244,7 @@ async fn roll_forward(
     files: &mut Files<'_>,
     next: &Manifest,
     to: RestorePoint,
+    now_ms: u64,
 ) -> Result<(), Error> {
     let log = next.log.as_ref().expect("the plan has checked it");
     let landmarks = state.load_log(files.repository, next, log).await?;
@@ -224,8 +252,7 @@ async fn roll_forward(
         RestorePoint::Newest => LogIndex(next.index),
         RestorePoint::Index(index) => index,
         RestorePoint::Time(time_ms) => {
-            let later = landmarks.times.iter().find(|(_, at_ms)| time_ms < *at_ms);
-            LogIndex(later.map_or(next.index, |(index, _)| index.0 - 1))
+            landmarks.index_at(time_ms, LogIndex(next.index), now_ms).ok_or_else(time_is_unknown)?
         }
     };
     for (index, attest) in landmarks.attests {
@@ -234,7 +261,13 @@ async fn roll_forward(
             Box::pin(files.provide(state, &attest)).await?;
         }
     }
-    state.replay_to(last).await
+    state.replay_to(last).await?;
+    // The earlier backup was made while log time was ahead.
+    let log_ms = catalog::clock(state.store.as_ref())?;
+    match matches!(to, RestorePoint::Time(time_ms) if time_ms < log_ms) {
+        true => Err(time_is_unknown()),
+        false => Ok(()),
+    }
 }
 
 impl<'a> Files<'a> {
