@@ -55,6 +55,11 @@ mod slow {
     }
 
     #[test]
+    fn recovery() {
+        pytest(&["test_recovery.py", "-k", "not quick"]);
+    }
+
+    #[test]
     fn fencing() {
         pytest(&["test_fencing.py", "-k", "not quick"]);
     }

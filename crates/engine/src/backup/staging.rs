@@ -13,14 +13,12 @@ use alluvium_types::ErrorKind;
 
 use super::fault_with_hint;
 use crate::error::Error;
-use crate::store::data_dir::{Claim, IDENTITY_FILE, LOCK_FILE, unusable};
+use crate::store::data_dir::{Claim, EPOCHS_FILE, IDENTITY_FILE, LOCK_FILE, unusable};
 
 const STAGING: &str = "restore.alluvium.tmp";
 const NODE: &str = "node";
 /// An empty file, which marks a restore that has claimed a bucket.
 const CLAIMED: &str = "claimed";
-/// The file of the epochs, which a node has once it has written to a shared bucket.
-const EPOCHS: &str = "bucket-epochs";
 /// The directories of a new node.
 const PARTS: [&str; 3] = ["buckets", "snapshots", "wal"];
 
@@ -76,10 +74,10 @@ impl Staging {
     /// Moves the node into place. Its files must be closed.
     pub(super) fn publish(self) -> Result<(), Error> {
         let publish = || {
-            let epochs = self.node().join(EPOCHS);
+            let epochs = self.node().join(EPOCHS_FILE);
             if epochs.exists() {
                 // A copy, because the next attempt would need it.
-                durable::write(&self.root.join(EPOCHS), &fs::read(epochs)?)?;
+                durable::write(&self.root.join(EPOCHS_FILE), &fs::read(epochs)?)?;
             }
             for name in PARTS.into_iter().chain([IDENTITY_FILE]) {
                 durable::rename(&self.node().join(name), &self.root.join(name))?;
@@ -127,8 +125,8 @@ fn remove_all_but_identity(root: &Path) -> io::Result<()> {
 }
 
 fn remove_published(root: &Path) -> io::Result<()> {
-    remove(&root.join(durable::temporary_name(Path::new(EPOCHS))))?;
-    PARTS.into_iter().chain([EPOCHS]).try_for_each(|name| remove(&root.join(name)))
+    remove(&root.join(durable::temporary_name(Path::new(EPOCHS_FILE))))?;
+    PARTS.into_iter().chain([EPOCHS_FILE]).try_for_each(|name| remove(&root.join(name)))
 }
 
 fn remove(path: &Path) -> io::Result<()> {

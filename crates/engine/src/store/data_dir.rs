@@ -25,6 +25,8 @@ pub(crate) const LOCK_FILE: &str = "lock";
 pub const RUN_DIRECTORY: &str = "run";
 /// Exists once the log has files, so that a deleted log is not taken for a new one.
 const LOG_MARKER_FILE: &str = "log.created";
+/// Exists once the node has used a shared bucket.
+pub(crate) const EPOCHS_FILE: &str = "bucket-epochs";
 const SUSPECT_FILE: &str = "meta.suspect";
 /// Says why the node is in quarantine.
 const QUARANTINE_FILE: &str = "quarantine";
@@ -328,7 +330,7 @@ impl DataDir {
     }
 
     pub(crate) fn bucket_epochs(&self) -> PathBuf {
-        self.root.join("bucket-epochs")
+        self.root.join(EPOCHS_FILE)
     }
 
     pub(crate) fn cache(&self) -> PathBuf {
