@@ -24,7 +24,7 @@
 //!
 //! The modules are declared from the top layer down. Each imports only those declared after it, which
 //! `cargo xtask tidy` checks. The simulator compiles this crate with `cfg(simulation)`, from `replica`
-//! down, against simulated versions of its dependencies.
+//! down and with `health`, against simulated versions of its dependencies.
 
 #![deny(missing_docs)]
 #![cfg_attr(
@@ -60,7 +60,10 @@ pub mod internals;
 #[cfg(not(simulation))]
 mod node;
 
-#[cfg(not(simulation))]
+#[cfg(simulation)]
+#[path = "../../../tests/simulation/engine/src/monitor.rs"]
+pub mod monitor;
+
 pub mod health;
 
 #[cfg(not(simulation))]
@@ -72,7 +75,7 @@ pub mod import;
 #[cfg(not(simulation))]
 pub mod erasure;
 
-#[cfg(not(simulation))]
+#[cfg_attr(simulation, path = "../../../tests/simulation/engine/src/backup.rs")]
 pub mod backup;
 
 #[cfg(not(simulation))]
@@ -84,7 +87,7 @@ mod tables;
 #[cfg(not(simulation))]
 mod effects;
 
-#[cfg(not(simulation))]
+#[cfg_attr(simulation, path = "../../../tests/simulation/engine/src/integrity.rs")]
 mod integrity;
 
 #[cfg(not(simulation))]

@@ -131,6 +131,8 @@ pub(crate) struct Cluster {
     broken: BTreeSet<u64>,
     /// Ways that are cut, each by the number of its fault.
     cuts: BTreeMap<u64, BTreeSet<(u64, u64)>>,
+    /// Ways on which no connection can be opened. Responses and open streams pass.
+    firewall: BTreeSet<(u64, u64)>,
     faults: u64,
     clients: Vec<Client>,
     /// The one that all clients write to, once it is made.
@@ -186,6 +188,7 @@ impl Cluster {
             lanes: BTreeMap::new(),
             broken: BTreeSet::new(),
             cuts: BTreeMap::new(),
+            firewall: BTreeSet::new(),
             faults: 0,
             clients,
             dataset: None,

@@ -18,6 +18,12 @@ pub enum Lasting {
     OneWay,
     /// The wall clock of one member jumps, and stays wrong.
     ClockJump,
+    /// Some members cannot open connections to others, which can connect to them.
+    Firewall,
+    /// The leader cannot reach the shared bucket.
+    LeaderWithoutBucket,
+    /// A follower cannot reach the shared bucket.
+    FollowerWithoutBucket,
 }
 
 impl Lasting {
@@ -25,8 +31,16 @@ impl Lasting {
     pub const SEEDS: Range<u64> = 1_000_000..2_000_000;
 
     /// Every kind.
-    pub const ALL: [Self; 5] =
-        [Self::MinorityLeader, Self::Stalls, Self::Partial, Self::OneWay, Self::ClockJump];
+    pub const ALL: [Self; 8] = [
+        Self::MinorityLeader,
+        Self::Stalls,
+        Self::Partial,
+        Self::OneWay,
+        Self::ClockJump,
+        Self::Firewall,
+        Self::LeaderWithoutBucket,
+        Self::FollowerWithoutBucket,
+    ];
 
     pub(crate) fn of_seed(seed: u64) -> Option<Self> {
         let nth = Self::SEEDS.contains(&seed).then(|| seed - Self::SEEDS.start)?;
@@ -42,6 +56,9 @@ impl Lasting {
             Self::Partial => "lasting: partial partition",
             Self::OneWay => "lasting: one-way partition",
             Self::ClockJump => "lasting: clock jump",
+            Self::Firewall => "lasting: one-way connections",
+            Self::LeaderWithoutBucket => "lasting: leader without its bucket",
+            Self::FollowerWithoutBucket => "lasting: follower without its bucket",
         }
     }
 
@@ -49,7 +66,11 @@ impl Lasting {
     pub(crate) fn grace(self) -> Duration {
         Duration::from_secs(match self {
             Self::Stalls => 0,
-            Self::MinorityLeader | Self::Partial | Self::OneWay | Self::ClockJump => 10,
+            Self::MinorityLeader | Self::Partial | Self::ClockJump => 10,
+            // Three calls to the leader must time out first.
+            Self::OneWay | Self::Firewall => 25,
+            // Two rounds of probes must fail first.
+            Self::LeaderWithoutBucket | Self::FollowerWithoutBucket => 30,
         })
     }
 }

@@ -14,7 +14,7 @@ use alluvium_stdx::Prng;
 use alluvium_storage::{DataFileName, FaultCounts, FaultRates, FaultStore};
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt as _};
+use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
@@ -54,6 +54,8 @@ struct State {
     slow_one_in: u64,
     slow: u64,
     raced: u64,
+    /// The node whose calls all fail.
+    denied: Option<u64>,
     deeds: Vec<(u64, Deed)>,
 }
 
@@ -66,6 +68,7 @@ impl Objects {
             slow_one_in: 0,
             slow: 0,
             raced: 0,
+            denied: None,
             deeds: Vec::new(),
         };
         let faulty = Arc::new(faulty);
@@ -82,6 +85,15 @@ impl Objects {
     pub(crate) fn set_faults(&self, rates: FaultRates, slow_one_in: u64) {
         self.faulty.set_rates(rates);
         self.state().slow_one_in = slow_one_in;
+    }
+
+    /// Makes the store unreachable for one node, or for none.
+    pub(crate) fn deny(&self, node: Option<u64>) {
+        self.state().denied = node;
+    }
+
+    pub(crate) fn denies(&self, node: u64) -> bool {
+        self.state().denied == Some(node)
     }
 
     /// Says whether uploads of data files may break off and leave their beginnings behind.
@@ -134,7 +146,7 @@ impl Objects {
         self.state().deeds.push((self.node, deed));
     }
 
-    async fn pass(&self) {
+    async fn pass(&self) -> object_store::Result<()> {
         let took_us = {
             let mut state = self.state();
             let one_in = state.slow_one_in;
@@ -143,6 +155,11 @@ impl Objects {
             state.prng.below(if is_slow { SLOW_US } else { CALL_US })
         };
         time::sleep(Duration::from_micros(took_us)).await;
+        if self.denies(self.node) {
+            let source = "connection refused".into();
+            return Err(object_store::Error::Generic { store: "Objects", source });
+        }
+        Ok(())
     }
 }
 
@@ -173,7 +190,7 @@ impl ObjectStore for Objects {
         payload: PutPayload,
         options: PutOptions,
     ) -> object_store::Result<PutResult> {
-        self.pass().await;
+        self.pass().await?;
         let hash = blake3::hash(&Bytes::from(payload.clone()));
         self.note(Deed::Put(key.clone(), *hash.as_bytes()));
         let is_data = DataFileName::parse(&split_location(key).1).is_ok();
@@ -182,7 +199,7 @@ impl ObjectStore for Objects {
         if matches!(put, Err(object_store::Error::AlreadyExists { .. })) {
             self.state().raced += 1;
         }
-        self.pass().await;
+        self.pass().await?;
         put
     }
 
@@ -191,14 +208,14 @@ impl ObjectStore for Objects {
         key: &Path,
         options: PutMultipartOptions,
     ) -> object_store::Result<Box<dyn MultipartUpload>> {
-        self.pass().await;
+        self.pass().await?;
         self.faulty.put_multipart_opts(key, options).await
     }
 
     async fn get_opts(&self, key: &Path, options: GetOptions) -> object_store::Result<GetResult> {
-        self.pass().await;
+        self.pass().await?;
         let got = self.faulty.get_opts(key, options).await;
-        self.pass().await;
+        self.pass().await?;
         got
     }
 
@@ -207,9 +224,9 @@ impl ObjectStore for Objects {
         key: &Path,
         ranges: &[Range<u64>],
     ) -> object_store::Result<Vec<Bytes>> {
-        self.pass().await;
+        self.pass().await?;
         let got = self.faulty.get_ranges(key, ranges).await;
-        self.pass().await;
+        self.pass().await?;
         got
     }
 
@@ -222,13 +239,13 @@ impl ObjectStore for Objects {
             let store = store.clone();
             async move {
                 let key = key?;
-                store.pass().await;
+                store.pass().await?;
                 let was_there = store.content(&key).is_some();
                 let deleted = store.faulty.delete(&key).await;
                 if was_there && store.content(&key).is_none() {
                     store.note(Deed::Deleted(key.clone()));
                 }
-                store.pass().await;
+                store.pass().await?;
                 deleted.map(|()| key)
             }
         };
@@ -237,14 +254,11 @@ impl ObjectStore for Objects {
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, object_store::Result<ObjectMeta>> {
         let (store, listed) = (self.clone(), self.faulty.list(prefix));
-        stream::once(async move { store.pass().await })
-            .flat_map(|()| stream::empty())
-            .chain(listed)
-            .boxed()
+        stream::once(async move { store.pass().await.map(|()| listed) }).try_flatten().boxed()
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> object_store::Result<ListResult> {
-        self.pass().await;
+        self.pass().await?;
         self.faulty.list_with_delimiter(prefix).await
     }
 
@@ -254,9 +268,9 @@ impl ObjectStore for Objects {
         to: &Path,
         options: CopyOptions,
     ) -> object_store::Result<()> {
-        self.pass().await;
+        self.pass().await?;
         let copied = self.faulty.copy_opts(from, to, options).await;
-        self.pass().await;
+        self.pass().await?;
         copied
     }
 
@@ -266,10 +280,10 @@ impl ObjectStore for Objects {
         to: &Path,
         options: RenameOptions,
     ) -> object_store::Result<()> {
-        self.pass().await;
+        self.pass().await?;
         // As a file system does: at once.
         let renamed = self.plain.rename_opts(from, to, options).await;
-        self.pass().await;
+        self.pass().await?;
         renamed
     }
 }

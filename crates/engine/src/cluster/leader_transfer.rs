@@ -56,7 +56,6 @@ impl Membership {
     }
 
     /// As [`Self::step_down`], if one of `nodes` can take over.
-    #[cfg(not(simulation))]
     pub(crate) async fn step_down_for_one_of(&self, nodes: &[u64]) {
         self.step_down_for(Target::OneOf(nodes)).await;
     }

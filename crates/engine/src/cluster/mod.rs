@@ -1,6 +1,5 @@
 //! The cluster: membership, leadership transfer, and the comparison of replicas and clocks.
 
-#[cfg(not(simulation))]
 pub(crate) mod clock_check;
 pub(crate) mod digest_check;
 pub(crate) mod leader_transfer;

@@ -64,7 +64,6 @@ impl Membership {
         failures
     }
 
-    #[cfg(not(simulation))]
     pub(crate) fn unreachable_leader(&self) -> Option<u64> {
         self.unreachable_leader.borrow().filter(|it| self.live_leader() == Some(*it))
     }

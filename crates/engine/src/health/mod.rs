@@ -29,6 +29,7 @@ mod isolation;
 pub(crate) mod members;
 pub(crate) mod probes;
 mod report;
+#[cfg_attr(simulation, path = "../../../../tests/simulation/engine/src/resources.rs")]
 mod resources;
 
 pub use alarm::{Alarm, AlarmKind, Health, Notice};

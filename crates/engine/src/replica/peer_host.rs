@@ -74,7 +74,6 @@ impl Host for PeerHost {
         self.health.borrow().clone()
     }
 
-    #[cfg(not(simulation))]
     fn wall_ms(&self) -> Option<u64> {
         Some(self.clock.machine_ms())
     }

@@ -90,7 +90,7 @@ pub struct Held {
 /// A handle to a simulated replica.
 #[derive(Debug, Clone)]
 pub struct SimulatedReplica {
-    replica: Arc<Replica>,
+    pub(crate) replica: Arc<Replica>,
     disk: Arc<Disk>,
     /// The network refers to it weakly, so that a crashed node stops responding.
     _host: Arc<dyn Host>,
@@ -166,6 +166,12 @@ impl SimulatedReplica {
     /// If no leader confirms it in time.
     pub async fn read_index(&self) -> Result<LogIndex, Error> {
         self.replica.proposer.linearizable().await
+    }
+
+    /// Returns the time with which the node stamps an entry.
+    #[must_use]
+    pub fn stamp_ms(&self) -> u64 {
+        self.replica.cx.clock.stamp_ms()
     }
 
     /// Plans and writes a file by reference from parts of one row each. Returns the command that

@@ -6,7 +6,7 @@ pub(crate) mod machine;
 #[cfg(not(simulation))]
 pub(crate) mod ollama;
 pub(crate) mod startup_progress;
-#[cfg(not(simulation))]
+#[cfg_attr(simulation, path = "../../../../tests/simulation/engine/src/tasks.rs")]
 pub(crate) mod tasks;
 #[cfg(not(simulation))]
 pub(crate) mod write_budget;

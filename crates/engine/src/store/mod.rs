@@ -7,7 +7,6 @@ pub(crate) mod disk_usage;
 mod epochs;
 #[cfg(not(simulation))]
 pub(crate) mod metadata;
-#[cfg(not(simulation))]
 pub(crate) mod state_file;
 #[cfg(not(simulation))]
 pub(crate) mod wal;

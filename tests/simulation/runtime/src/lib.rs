@@ -23,5 +23,5 @@ pub use clock::{Elapsed, Moment, Sleep, Timeout, local_time};
 pub use runtime::Runtime;
 pub use tasks::{Failure, Handle, Started, thread};
 /// For sources that know this crate as `tokio`.
-pub use tokio::{select, sync};
+pub use tokio::{join, select, sync};
 pub use world::{Panic, Process, World, here_and_now};

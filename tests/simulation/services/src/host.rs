@@ -22,6 +22,7 @@ pub trait Host: std::fmt::Debug + Send + Sync + 'static {
     fn required_format(&self) -> u16;
     fn refuses_writes(&self) -> bool;
     fn health(&self) -> Bytes;
+    fn wall_ms(&self) -> Option<u64>;
     fn reported(&self, node: u64, swept: LogIndex);
     fn compared(&self, node: u64, checkpoint: AppliedState);
     fn client_doors(&self, node: u64, url: Option<String>) -> BTreeMap<u64, String>;

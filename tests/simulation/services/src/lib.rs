@@ -9,7 +9,7 @@ mod query;
 mod store;
 
 pub use host::{FileParts, Host, NotAdmitted};
-pub use peers::{Change, Hosts, PeerCalls, Security};
+pub use peers::{Change, Hosts, MemberReport, PeerCalls, Security};
 pub use query::{Error, JobReport};
 pub use store::{Changed, RocksStore};
 

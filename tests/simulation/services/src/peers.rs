@@ -7,6 +7,7 @@ use std::time::Duration;
 use alluvium_simulated_network::{Wire, ask};
 use alluvium_simulated_raft::{AppliedState, Error, LeaderHint, Progress, RaftNode};
 use alluvium_simulated_storage::FileDigest;
+use alluvium_types::codec::FORMAT_VERSION;
 use alluvium_types::{Entry, LogIndex, Response};
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -21,7 +22,21 @@ const PART_BYTES: u64 = 1024 * 1024;
 
 /// The simulated network has no TLS.
 #[derive(Debug, Clone)]
-pub struct Security;
+pub enum Security {
+    Open,
+    Mutual { authority: Vec<u8>, certificate: Vec<u8>, key: Vec<u8> },
+}
+
+/// A member's report of its own state.
+#[derive(Debug, Clone)]
+pub struct MemberReport {
+    pub is_quarantined: bool,
+    pub format: u16,
+    pub checkpoint: Option<AppliedState>,
+    pub refuses_writes: bool,
+    pub health: Bytes,
+    pub wall_ms: Option<u64>,
+}
 
 /// A change of the membership.
 #[derive(Debug, Clone)]
@@ -71,12 +86,25 @@ impl PeerCalls {
         what: &'static str,
         handle: impl FnOnce(Arc<dyn Host>, RaftNode) -> F + Clone + Send + 'static,
     ) -> Option<Result<A, Error>> {
+        self.call_within(member, what, TIMEOUT, handle).await
+    }
+
+    async fn call_within<
+        A: Send + 'static,
+        F: Future<Output = Result<A, Error>> + Send + 'static,
+    >(
+        &self,
+        member: &LeaderHint,
+        what: &'static str,
+        within: Duration,
+        handle: impl FnOnce(Arc<dyn Host>, RaftNode) -> F + Clone + Send + 'static,
+    ) -> Option<Result<A, Error>> {
         let (hosts, to) = (self.hosts.clone(), member.node);
         let there = move |raft: RaftNode| {
             let (host, handle) = (hosts.get(to), handle.clone());
             async move { Ok(handle(host.ok_or(Error::Unavailable)?, raft).await) }.boxed()
         };
-        ask(&self.wire, self.own, to, what, TIMEOUT, there).await.ok()
+        ask(&self.wire, self.own, to, what, within, there).await.ok()
     }
 
     pub async fn propose(&self, leader: &LeaderHint, entry: &Entry) -> Result<Response, Error> {
@@ -167,14 +195,26 @@ impl PeerCalls {
         self.call(leader, "progress", handle).await.unwrap_or(Err(Error::Unavailable))
     }
 
-    pub async fn is_quarantined(&self, member: &LeaderHint, _within: Duration) -> bool {
-        let handle = |_, raft: RaftNode| async move { Ok(raft.is_quarantined()) };
-        matches!(self.call(member, "quarantine", handle).await, Some(Ok(true)))
+    pub async fn poll(&self, member: &LeaderHint, within: Duration) -> Option<MemberReport> {
+        let handle = |host: Arc<dyn Host>, raft: RaftNode| async move {
+            Ok(MemberReport {
+                is_quarantined: raft.is_quarantined(),
+                format: FORMAT_VERSION,
+                checkpoint: *raft.checkpoint().borrow(),
+                refuses_writes: host.refuses_writes(),
+                health: host.health(),
+                wall_ms: host.wall_ms(),
+            })
+        };
+        self.call_within(member, "poll", within, handle).await?.ok()
     }
 
-    pub async fn refuses_writes(&self, member: &LeaderHint, _within: Duration) -> bool {
-        let handle = |host: Arc<dyn Host>, _| async move { Ok(host.refuses_writes()) };
-        matches!(self.call(member, "writable", handle).await, Some(Ok(true)))
+    pub async fn is_quarantined(&self, member: &LeaderHint, within: Duration) -> bool {
+        self.poll(member, within).await.is_some_and(|report| report.is_quarantined)
+    }
+
+    pub async fn refuses_writes(&self, member: &LeaderHint, within: Duration) -> bool {
+        self.poll(member, within).await.is_some_and(|report| report.refuses_writes)
     }
 
     /// No member reports a format, so a simulated cluster stays at the one of the first release.

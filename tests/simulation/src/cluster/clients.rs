@@ -201,7 +201,7 @@ impl Cluster {
     pub(super) fn reach(&mut self, at: usize, attempt: u64, node: u64) {
         let doing = self.clients.get(at).filter(|client| client.attempt == attempt);
         let Some(doing) = doing.and_then(|client| client.doing.clone()) else { return };
-        let wall_ms = self.wall_ms(node);
+        let wall_ms = self.checked_wall_ms(node).unwrap_or_else(|| self.wall_ms(node));
         let Some(machine) = self.machines.get(&node) else { return };
         let Some((process, node)) = machine.serving() else {
             return self.answer(at, attempt, Said::Nothing);

@@ -349,6 +349,7 @@ impl Cluster {
         let Some(lake) = &mut self.lake else { return };
         lake.common.set_faults(FaultRates::NONE, 0);
         lake.common.break_uploads(false);
+        lake.common.deny(None);
         lake.open.values().for_each(|(_, node)| node.fill_log(Fullness::Low));
         self.errand_within(100_000, Errand::Read);
     }

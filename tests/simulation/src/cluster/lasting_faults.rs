@@ -30,9 +30,19 @@ impl Cluster {
                 self.jump_clock(leader, &mut prng);
                 Links::new()
             }
+            Lasting::Firewall => {
+                self.firewall = self.one_way_links(leader, &mut prng);
+                Links::new()
+            }
+            Lasting::LeaderWithoutBucket | Lasting::FollowerWithoutBucket => {
+                let leads = fault == Lasting::LeaderWithoutBucket;
+                let ids = self.wanted.iter().copied().filter(|id| (*id == leader) == leads);
+                self.deny_bucket(prng.pick(&Vec::from_iter(ids)).copied());
+                Links::new()
+            }
             Lasting::Stalls => Links::new(),
         };
-        for (from, to) in &cut {
+        for (from, to) in cut.union(&self.firewall) {
             self.trace.note(self.world.now(), "cut", [*from, *to, leader]);
         }
         // No other fault has this number.
@@ -53,9 +63,9 @@ impl Cluster {
         }
     }
 
-    /// Returns whether nothing keeps a member from calling another.
+    /// Returns whether a member has its bucket, and can call another.
     pub(super) fn works_with(&self, from: u64, to: u64) -> bool {
-        !self.is_cut(from, to)
+        !self.is_cut(from, to) && !self.firewall.contains(&(from, to)) && self.has_bucket(from)
     }
 
     fn links(&self) -> impl Iterator<Item = (u64, u64)> {

@@ -37,6 +37,7 @@ impl Cluster {
         self.enter(Phase::Calm);
         self.network = Network::CALM;
         self.cuts.clear();
+        self.firewall.clear();
         self.wishes.clear();
         for machine in self.machines.values_mut() {
             machine.slowness = 1;

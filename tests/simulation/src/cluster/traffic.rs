@@ -40,7 +40,10 @@ impl Cluster {
         let now = self.world.now();
         let number = packet.lane.map_or(0, |(number, _)| number);
         let is_broken = self.broken.contains(&number);
-        let is_lost = self.is_cut(from, to) || self.in_thousand(self.network.lost_per_mille);
+        let connects = !matches!(packet.payload, Payload::Delivery(_));
+        let is_blocked = connects && self.firewall.contains(&(from, to));
+        let is_lost =
+            is_blocked || self.is_cut(from, to) || self.in_thousand(self.network.lost_per_mille);
         if is_broken || is_lost {
             self.trace.count(now, "packet lost", [from, to, number]);
             self.trace.inject("packet lost");

@@ -13,6 +13,10 @@ pub(crate) struct Service {
     pub(crate) committed: u64,
     /// The requests whose write committed, and whose read returned the table.
     pub(crate) served: u64,
+    /// Whether it ever reported that it was not ready.
+    pub(crate) was_unready: bool,
+    /// The reasons in its last report.
+    pub(crate) unready: Vec<String>,
 }
 
 /// Returns the smallest majorities in which every member `works_with` every member, itself included.

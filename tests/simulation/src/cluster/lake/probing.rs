@@ -8,15 +8,20 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use alluvium_simulated_engine::Caller;
+use alluvium_simulated_engine::monitor::Monitor;
 use alluvium_simulated_runtime::time;
+use alluvium_state_machine::catalog;
 use alluvium_types::{Command, DatasetKey, Register, Seal};
 
+use super::clones::NO_FAULT;
 use super::errands::{NAME, dataset_of, table, upsert};
 use super::reading::{Answer, read};
 use super::{COMMON, Told};
 use crate::cluster::machine::Machine;
 use crate::cluster::{Cluster, Event, Note, PATIENCE};
+use crate::invariants::log_time::Clocks;
 use crate::invariants::progress::{Service, check_no_election, check_progress, healthy_majorities};
+use crate::invariants::readiness::check_readiness;
 use crate::invariants::{Violation, hold};
 use crate::lasting::Lasting;
 
@@ -24,6 +29,8 @@ const TICK: Duration = Duration::from_millis(500);
 /// Ticks between two requests to a member, and between two seals.
 const REQUEST_TICKS: u64 = 4;
 const SEAL_TICKS: u64 = 8;
+/// Ticks before the fault, so that the members have compared their clocks.
+const CALM_TICKS: u64 = 4;
 /// The period whose requests are checked. It follows the grace period of the fault.
 const OBSERVED: Duration = Duration::from_secs(8);
 /// The timeout of a request's write, and of its read.
@@ -39,6 +46,17 @@ pub(super) struct Probing {
     /// The files that were attested before the observed period.
     attested_before: u64,
     services: BTreeMap<u64, Service>,
+    monitors: BTreeMap<u64, Monitor>,
+}
+
+impl Probing {
+    fn sample_readiness(&mut self) {
+        for (id, monitor) in &self.monitors {
+            let service = self.services.entry(*id).or_default();
+            service.unready = monitor.unready();
+            service.was_unready |= !service.unready.is_empty();
+        }
+    }
 }
 
 /// The outcome of a request in the observed period.
@@ -51,19 +69,23 @@ pub(in crate::cluster) struct Probed {
 impl Cluster {
     /// Takes the next step: prepares the table, begins the fault, sends requests, or checks them.
     pub(in crate::cluster) fn probe(&mut self, fault: Lasting) -> Result<(), Violation> {
+        for id in &self.wanted {
+            self.clocks().check_not_ahead(*id, self.log_ms(*id))?;
+        }
         let (now, attested, term) = (self.world.now(), self.attested(), self.newest_term());
         let Some(lake) = &mut self.lake else { return Ok(()) };
         let probing = &mut lake.probing;
         probing.ticks += 1;
         let (ticks, began) = (probing.ticks, probing.began);
         match began.map(|(at, term)| ((now - at).checked_sub(fault.grace()), term)) {
-            None if 0 < attested => {
+            None if 0 < attested && CALM_TICKS < ticks => {
                 (probing.began, probing.attested_before) = (Some((now, term)), attested);
                 self.begin_lasting(fault);
             }
             None => {
                 let is_in_time = now - self.phase_began < PATIENCE;
                 hold("INV-R37", is_in_time, || "no file is attested without a fault".to_owned())?;
+                self.start_monitors();
                 self.prepare_table();
             }
             Some((Some(observed), before)) if OBSERVED + 2 * TIMEOUT < observed => {
@@ -71,12 +93,16 @@ impl Cluster {
                 if fault == Lasting::Stalls {
                     check_no_election(before, term)?;
                 }
+                if let Some(leader) = self.leader_id().filter(|_| fault == Lasting::ClockJump) {
+                    self.clocks().check_leader(leader, self.log_ms(leader))?;
+                }
                 self.begin_calm();
                 return Ok(());
             }
             Some((observed, _)) => {
-                if observed.is_none() {
-                    probing.attested_before = attested;
+                match observed {
+                    Some(_) => probing.sample_readiness(),
+                    None => probing.attested_before = attested,
                 }
                 if ticks.is_multiple_of(REQUEST_TICKS) {
                     self.repeat_lasting(fault);
@@ -89,6 +115,41 @@ impl Cluster {
         }
         self.after(TICK, Event::Probe(fault));
         Ok(())
+    }
+
+    /// Takes the shared bucket away from a member.
+    pub(in crate::cluster) fn deny_bucket(&self, node: Option<u64>) {
+        self.lake.iter().for_each(|lake| lake.common.deny(node));
+    }
+
+    pub(in crate::cluster) fn has_bucket(&self, node: u64) -> bool {
+        self.lake.as_ref().is_some_and(|lake| !lake.common.denies(node))
+    }
+
+    /// Starts the health checks of each member that has none yet. No process ends in such a run.
+    fn start_monitors(&mut self) {
+        let Some(lake) = &mut self.lake else { return };
+        for (id, (process, node)) in &lake.open {
+            lake.probing.monitors.entry(*id).or_insert_with(|| {
+                let monitor = Monitor::new(node);
+                monitor.tasks().into_iter().for_each(|task| self.world.spawn(*process, task));
+                monitor
+            });
+        }
+    }
+
+    /// Returns the time of a member that compares its clock with the others.
+    pub(in crate::cluster) fn checked_wall_ms(&self, id: u64) -> Option<u64> {
+        let lake = self.lake.as_ref().filter(|lake| lake.probing.monitors.contains_key(&id))?;
+        lake.open.get(&id).map(|(_, node)| node.stamp_ms())
+    }
+
+    fn clocks(&self) -> Clocks {
+        Clocks(self.wanted.iter().map(|id| (*id, self.wall_ms(*id))).collect())
+    }
+
+    fn log_ms(&self, id: u64) -> u64 {
+        catalog::clock(self.machines[&id].store.as_ref()).expect(NO_FAULT)
     }
 
     fn attested(&self) -> u64 {
@@ -167,7 +228,9 @@ impl Cluster {
             ("lasting: healthy majorities", majorities.len() as u64),
             ("lasting: requests", total(|it| it.requests)),
             ("lasting: requests served", total(|it| it.served)),
+            ("lasting: unready members", total(|it| u64::from(!it.unready.is_empty()))),
         ]);
-        check_progress(&majorities, services, attested - attested_before)
+        check_progress(&majorities, services, attested - attested_before)?;
+        check_readiness(&majorities, services)
     }
 }
