@@ -30,7 +30,13 @@ impl HealthChecker {
         let (own, voters) = (self.cx.node_id(), self.cx.raft.status().voters);
         let mut cut_off = self.members_where(|report| report.unreachable_leader == Some(own));
         cut_off.retain(|node| voters.contains(node));
-        if voters.len() < 2 * cut_off.len() {
+        // A voter that this node cannot poll counts too, if it is connected to one of those.
+        let has_witness = |node: &u64| {
+            let witnesses = self.members_where(|report| report.connected.contains(node));
+            witnesses.iter().any(|witness| cut_off.contains(witness))
+        };
+        let silent = voters.iter().filter(|it| **it != own && !self.peer_status.responds(**it));
+        if voters.len() < 2 * (cut_off.len() + silent.filter(|it| has_witness(it)).count()) {
             tracing::warn!("a majority of the voters cannot connect to this leader");
             self.membership.step_down_for_one_of(&cut_off).await;
         }
@@ -67,7 +73,7 @@ impl HealthChecker {
         }
     }
 
-    fn members_where(&self, holds: impl Fn(&Report) -> bool) -> Vec<u64> {
+    pub(super) fn members_where(&self, holds: impl Fn(&Report) -> bool) -> Vec<u64> {
         let reports = self.peer_status.reports().into_iter();
         reports.filter(|(_, it)| holds(&Report::of(it))).map(|(node, _)| node).collect()
     }

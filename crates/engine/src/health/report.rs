@@ -23,6 +23,9 @@ pub(super) struct Report {
     pub(super) resources: Option<Resources>,
     /// The leader whose heartbeats arrive, but to which no connection succeeds.
     pub(super) unreachable_leader: Option<u64>,
+    /// The members that responded to its last poll, and those of them whose poll it responded to.
+    polled: Vec<u64>,
+    pub(super) connected: Vec<u64>,
     pub(super) buckets: Reachability,
     /// How long ago the causes of the cluster's alarms began, as far as the member knows.
     pub(super) ages_ms: BTreeMap<Cause, u64>,
@@ -61,6 +64,8 @@ impl HealthChecker {
             redacted: anonymous.to_relay(),
             resources: self.resources(),
             unreachable_leader: self.membership.unreachable_leader(),
+            polled: self.members_where(|_| true),
+            connected: self.members_where(|it| it.polled.contains(&self.cx.node_id())),
             buckets: self.probes.reachability(),
             ages_ms: self.ages_ms(),
         };
