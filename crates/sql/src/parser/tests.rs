@@ -20,7 +20,7 @@ fn variant(text: &str) -> String {
 }
 
 /// Statements, with their variants and whether a change is transactional.
-const STATEMENTS: [(&str, &str, bool); 37] = [
+const STATEMENTS: [(&str, &str, bool); 38] = [
     ("SELECT 1", "Query", false),
     ("(SELECT 1) UNION TABLE t", "Query", false),
     ("EXPLAIN DELETE FROM t", "Query", false),
