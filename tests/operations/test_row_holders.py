@@ -1,6 +1,5 @@
 """Erasure and `verify` reach every place that holds values of rows."""
 
-import http.client
 import json
 import re
 import shutil
@@ -12,7 +11,6 @@ from types import SimpleNamespace
 
 import psycopg
 import pytest
-from atomic_moto import ThreadedMotoServer
 from support import wait_for
 
 # isort: split
@@ -125,18 +123,9 @@ def test_an_erasure_removes_the_reason_for_which_a_connector_paused(serve, stack
 
 
 @pytest.fixture
-def versioned(mock, stack):
+def versioned(mock, s3_server):
     """A versioned bucket with pages of two versions. It denies the requests that match `denied`."""
-    server = ThreadedMotoServer("127.0.0.1", 0, verbose=False)
-    server.start()
-    stack.callback(server.stop)
     store = SimpleNamespace(denied="^$")
-
-    def forward(*request):
-        connection = http.client.HTTPConnection(*server.get_host_and_port())
-        connection.request(*request)
-        reply = connection.getresponse()
-        return reply.status, reply.getheaders(), reply.read()
 
     class Proxy(BaseHTTPRequestHandler):
         def log_message(self, *_):
@@ -144,12 +133,12 @@ def versioned(mock, stack):
 
         def respond(self):
             body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            path = self.path + "&max-keys=2" * ("?versions=" in self.path)
-            code, headers, body = (
-                (403, [("Content-Length", "0")], b"")
-                if re.search(store.denied, f"{self.command} {path}")
-                else forward(self.command, path, body, self.headers)
-            )
+            if re.search(store.denied, f"{self.command} {self.path}"):
+                code, headers, body = 403, [("Content-Length", "0")], b""
+            elif "?versions=" in self.path:
+                code, headers, body = s3_server.request("GET", self.path + "&max-keys=2")
+            else:
+                code, headers, body = s3_server.forward(self.command, self.path, body, self.headers)
             self.send_response_only(code)
             for header in headers:
                 self.send_header(*header)
@@ -164,12 +153,10 @@ def versioned(mock, stack):
 
     for method in ("GET", "HEAD", "PUT", "POST", "DELETE"):
         setattr(Proxy, f"do_{method}", Proxy.respond)
-    forward("POST", "/moto-api/reset")
-    assert forward("PUT", "/lake")[0] == 200
-    enabled = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-    assert forward("PUT", "/lake?versioning", enabled)[0] == 200
-    store.url, store.old_files, store.forward = mock(Proxy), old_files, forward
-    store.get = lambda query: forward("GET", f"/lake?{query}")[2].decode()
+    enabled = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+    assert s3_server.request("PUT", "/lake?versioning", enabled)[0] == 200
+    store.url, store.old_files, store.request = mock(Proxy), old_files, s3_server.request
+    store.get = lambda query: store.request("GET", f"/lake?{query}")[2].decode()
     return store
 
 
@@ -183,8 +170,7 @@ def test_an_erasure_deletes_old_versions_and_uploads_of_its_tables_only(serve, v
     node = serve()
     fill_bucket(node, versioned)
     (file,) = re.findall(r"<Key>([^<]*/0-\w+\.parquet)<", versioned.get("list-type=2"))
-    signed = {"Authorization": "AWS4-HMAC-SHA256 Credential=dummy/0/us-east-1/s3/aws4_request"}
-    assert versioned.forward("POST", f"/lake/{file}?uploads", b"", signed)[0] == 200
+    assert versioned.request("POST", f"/lake/{file}?uploads")[0] == 200
     assert "<Upload>" in versioned.get("uploads")
     node.sql("CREATE TABLE other (id INT) WITH (bucket = 'far')", "INSERT INTO other VALUES (1)")
     node.cli("seal", "other")

@@ -151,8 +151,10 @@ impl HiddenObjects {
             let source = "the response is not a valid listing".into();
             self.failed(Operation::List, &prefix, object_store::Error::NotSupported { source })
         };
+        // MinIO takes the prefix of a listing of uploads for a whole key, and so finds none.
+        let requested = if kind == HiddenKind::Upload { "" } else { prefix.as_str() };
         loop {
-            let mut query = vec![(protocol.listing, ""), ("prefix", prefix.as_str())];
+            let mut query = vec![(protocol.listing, ""), ("prefix", requested)];
             if let Some((key, id)) = &markers {
                 query.push(("key-marker", key.as_str()));
                 query.extend((!id.is_empty()).then_some((protocol.marker_parameter, id.as_str())));
