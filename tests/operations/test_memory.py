@@ -134,6 +134,15 @@ def copy_rows(node, writer, bodies):
         send(copy, writer, bodies)
 
 
+def copy_in_transaction(node, writer, bodies):
+    with (
+        node.connect() as client,
+        client.transaction(),
+        client.cursor().copy("COPY t FROM STDIN") as copy,
+    ):
+        send(copy, writer, bodies)
+
+
 def run_within_budget(node, write):
     """Runs the writers, and small writes beside them. Only anonymous memory counts."""
     peak = 0
@@ -175,11 +184,20 @@ def check_rows(node, writers, bodies):
 
 
 @pytest.mark.parametrize("bucket", ["local", "lake"])
-@pytest.mark.parametrize("write", [append])
+@pytest.mark.parametrize("write", [append, upsert, copy_rows, copy_in_transaction])
 def test_concurrent_large_writes_stay_within_the_budget(serve, bodies, write, bucket):
     node = small_node(serve, bucket, "PRIMARY KEY" if write is upsert else "")
     run_within_budget(node, lambda writer: write(node, writer, bodies))
     check_rows(node, WRITERS, bodies)
+
+
+@pytest.mark.parametrize("bucket", ["local", "lake"])
+def test_concurrent_inserts_from_a_query_stay_within_the_budget(serve, bodies, bucket):
+    node = small_node(serve, bucket)
+    append(node, 0, bodies)
+    insert = "INSERT INTO t SELECT id + {}, body FROM t WHERE id < {}"
+    run_within_budget(node, lambda writer: node.sql(insert.format((writer + 1) * ROWS, ROWS)))
+    check_rows(node, WRITERS + 1, bodies)
 
 
 def test_idle_clients_block_no_other_write(serve, stack, bodies):

@@ -305,7 +305,10 @@ impl Session {
         appender: &mut Option<Appender>,
     ) -> Result<u64, Stop> {
         let Some(rows) = rows else { return Ok(0) };
-        let mut batches = self.node.copied_batches(intake, texts(&rows, intake.columns()));
+        let (count, texts) = (rows.len() as u64, texts(&rows, intake.columns()));
+        // The write may wait for memory.
+        drop(rows);
+        let mut batches = self.node.copied_batches(intake, texts);
         while let Some(batch) = batches.next().await.transpose()? {
             match (&mut *appender, &mut self.block) {
                 (Some(appender), _) => appender.push(batch).await?,
@@ -315,7 +318,7 @@ impl Session {
                 }
             }
         }
-        Ok(rows.len() as u64)
+        Ok(count)
     }
 
     /// Discards the remaining `CopyData` of a failed `COPY`: the client sends all of it before it

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use alluvium_query::{HashJoin, Pairing, Part, Pending, Scan, Spill, Spool};
+use alluvium_rows::slice_bytes;
 use alluvium_types::Schema;
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::filter_record_batch;
@@ -68,6 +69,7 @@ impl Transaction {
             "a statement stages the rows of one table"
         );
         while let Some(group) = groups.try_next().await? {
+            let _permit = table.upload.admit(group.iter().map(slice_bytes).sum()).await?;
             table.stage(&self.executor.tables, Checked::stored(group), true).await?;
             self.activity.advance(&self.executor.tables, 0, true).await?;
         }

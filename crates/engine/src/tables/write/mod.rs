@@ -22,6 +22,7 @@ pub(crate) mod validation;
 use std::collections::BTreeSet;
 
 use alluvium_query::{ChangedRows, Pending};
+use alluvium_rows::slice_bytes;
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     DatasetKey, Incarnation, KeySet, LogIndex, Rejection, RowWrite, Share, Step, StreamChange,
@@ -106,6 +107,11 @@ impl WriteSet {
                     earlier.stand_by().await?;
                 }
                 let rows = group.iter().map(RecordBatch::num_rows).sum();
+                let bytes = group.iter().map(slice_bytes).sum();
+                let _permit = match is_large {
+                    true => Some(self.tables[nth].upload.admit(bytes).await?),
+                    false => None,
+                };
                 self.tables[nth].stage(tables, Checked::stored(group), is_large).await?;
                 activity.advance(tables, rows, is_large).await?;
             }
