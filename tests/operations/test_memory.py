@@ -5,10 +5,12 @@ It is killed as soon as it exceeds its budget. ALLUVIUM_SOAK_SECONDS sets the le
 
 import base64
 import hashlib
+import json
 import os
 import random
 import re
 import time
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from itertools import count, cycle
@@ -196,7 +198,9 @@ def test_concurrent_inserts_from_a_query_stay_within_the_budget(serve, bodies, b
     node = small_node(serve, bucket)
     append(node, 0, bodies)
     insert = "INSERT INTO t SELECT id + {}, body FROM t WHERE id < {}"
-    run_within_budget(node, lambda writer: node.sql(insert.format((writer + 1) * ROWS, ROWS)))
+    run_within_budget(
+        node, lambda writer: node.sql(insert.format((writer + 1) * ROWS, ROWS))
+    )
     check_rows(node, WRITERS + 1, bodies)
 
 
@@ -226,3 +230,37 @@ def test_spilled_parts_go_through_the_log_if_the_bucket_fails(serve, bodies):
     lake.unlink()
     away.rename(lake)
     check_rows(node, 5, bodies)
+
+
+@pytest.mark.parametrize("bucket", ["local", "lake"])
+def test_a_retry_that_spills_repeats_a_write_that_did_not(serve, bodies, bucket):
+    node = small_node(serve, bucket)
+    ids = [it if it % 7 else None for it in range(7001)]
+    rows = pa.table({"id": ids, "body": bodies[:7001]})
+    stream = pa.BufferOutputStream()
+    with pa.ipc.new_stream(stream, rows.schema) as writer:
+        writer.write_table(rows.slice(0, 11))
+        writer.write_table(rows.slice(11))
+
+    def post(path, body=None, headers=()):
+        request = urllib.request.Request(
+            node.url + path, body, dict(headers), method="POST"
+        )
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+            request
+        ) as reply:
+            return json.load(reply)
+
+    headers = {
+        "Content-Type": "application/vnd.apache.arrow.stream",
+        "Alluvium-Session": f"{post('/sessions')['session']}/1",
+    }
+    results = []
+    for budget in ("0", "512MiB"):
+        node.kill()
+        node.flags = ["--memory", budget]
+        node.start()
+        path = "/catalog/datasets/by-name/t/rows"
+        results.append(post(path, stream.getvalue().to_pybytes(), headers))
+    assert results[0] == results[1]
+    assert node.rows("SELECT count(*) FROM t") == [(7001,)]
