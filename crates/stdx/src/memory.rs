@@ -48,13 +48,21 @@ fn limit_below(root: &Path, groups: &str) -> Option<usize> {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
         let (root, file) = match controllers {
             "" => (root.to_owned(), "memory.max"),
-            "memory" => (root.join("memory"), "memory.limit_in_bytes"),
+            _ if controllers.split(',').any(|it| it == "memory") => {
+                (root.join(controllers), "memory.limit_in_bytes")
+            }
             _ => return None,
         };
-        let read = |group: &Path| {
-            std::fs::read_to_string(root.join(group).join(file)).ok()?.trim().parse::<usize>().ok()
+        let read = |group: &Path, file: &str, prefix: &str| {
+            let text = std::fs::read_to_string(root.join(group).join(file)).ok()?;
+            text.lines().find_map(|line| line.strip_prefix(prefix)?.parse::<usize>().ok())
         };
-        Path::new(group).ancestors().filter_map(read).min()
+        // A container may have only its own group mounted. Version 1 then still reports the lowest
+        // limit of the ancestors.
+        let limits = |group: &Path| {
+            [read(group, file, ""), read(group, "memory.stat", "hierarchical_memory_limit ")]
+        };
+        Path::new(group).ancestors().flat_map(limits).flatten().min()
     };
     // Version 1 reports no limit as a number near 2^63.
     groups.lines().filter_map(of_group).min().filter(|bytes| *bytes < 1 << 62)
@@ -73,6 +81,8 @@ mod tests {
             ("slice/unit/memory.max", "max"),
             ("memory/memory.limit_in_bytes", "9223372036854771712"),
             ("memory/old/memory.limit_in_bytes", "1024\n"),
+            ("cpu,memory/memory.limit_in_bytes", "9223372036854771712"),
+            ("cpu,memory/memory.stat", "cache 1\nhierarchical_memory_limit 512\n"),
         ] {
             let path = root.path().join(file);
             durable::create_dir_all(path.parent().expect("a parent")).expect("created");
@@ -80,5 +90,6 @@ mod tests {
         }
         let groups = ["0::/slice/unit", "3:cpu:/slice\n4:memory:/old", "4:memory:/\n0::/"];
         assert_eq!(groups.map(|it| limit_below(root.path(), it)), [Some(2048), Some(1024), None]);
+        assert_eq!(limit_below(root.path(), "2:cpu,memory:/pod/container"), Some(512));
     }
 }
