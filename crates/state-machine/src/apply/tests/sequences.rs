@@ -93,15 +93,6 @@ proptest! {
 
 #[test]
 fn the_workload_reaches_every_outcome() {
-    let mut reached = std::collections::BTreeSet::new();
-    for seed in 0..160 {
-        let (_, _, answers) = record(seed, 300);
-        for answer in answers {
-            let text = format!("{:?}", answer.outcome);
-            let end = text.find([' ', '(']).unwrap_or(text.len());
-            reached.insert(text[..end].to_owned());
-        }
-    }
     let expect = [
         "AccessChanged",
         "Appended",
@@ -127,6 +118,19 @@ fn the_workload_reaches_every_outcome() {
         "ViewDropped",
         "ViewPut",
     ];
+    let mut reached = std::collections::BTreeSet::new();
+    // Some outcomes are rare, and each new command of the workload changes which seeds reach them.
+    for seed in 0..640 {
+        if 160 <= seed && expect.len() <= reached.len() {
+            break;
+        }
+        let (_, _, answers) = record(seed, 300);
+        for answer in answers {
+            let text = format!("{:?}", answer.outcome);
+            let end = text.find([' ', '(']).unwrap_or(text.len());
+            reached.insert(text[..end].to_owned());
+        }
+    }
     assert_eq!(reached.iter().map(String::as_str).collect::<Vec<_>>(), expect);
 }
 
