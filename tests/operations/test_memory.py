@@ -9,6 +9,9 @@ import json
 import os
 import random
 import re
+import signal
+import subprocess
+import sys
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -19,7 +22,7 @@ import psycopg
 import pyarrow as pa
 import pyarrow.parquet
 import pytest
-from support import wait_for
+from support import free_port, wait_for
 from test_queries import COSTLY
 
 WIDE = "(SELECT value, lpad(value::text, 300) AS s FROM range(50000000))"
@@ -217,6 +220,35 @@ def test_idle_clients_block_no_other_write(serve, stack, bodies):
         append(node, 0, bodies)
         assert node.rows("SELECT count(*) FROM t") == [(ROWS,)]
     check_rows(node, 5, bodies)
+
+
+def test_a_stalled_bucket_stops_no_load_into_another(serve, stack, bodies):
+    port = free_port()
+    words = [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
+    store = stack.enter_context(subprocess.Popen(words, stderr=subprocess.DEVNULL))
+    stack.callback(store.kill)
+
+    def create_bucket():
+        request = urllib.request.Request(f"http://127.0.0.1:{port}/far", method="PUT")
+        with suppress(OSError):
+            return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).status
+
+    wait_for(create_bucket, 200)
+    node = small_node(serve, "lake")
+    reach = "--endpoint", f"http://127.0.0.1:{port}", "--allow-http"
+    node.cli("bucket", "add", "far", "s3://far", *reach)
+    node.sql("CREATE TABLE far (id bigint, body text) WITH (bucket = 'far')")
+    file = node.directory / "far.parquet"
+    pyarrow.parquet.write_table(rows_of(0, bodies), file, row_group_size=1000)
+    store.send_signal(signal.SIGSTOP)
+    with ThreadPoolExecutor(3) as pool:
+        stalled = [pool.submit(node.attempt, "append", "far", file) for _ in range(3)]
+        wait_for(lambda: 3 <= node.attempt("log", "tail", "-n", "100").stdout.count("by reference"))
+        append(node, 0, bodies)
+        has_waited = "continues through the log" in node.log.read_text()
+        store.send_signal(signal.SIGCONT)
+        assert [it.result().returncode for it in stalled] == [0] * 3
+    assert not has_waited
 
 
 def test_spilled_parts_go_through_the_log_if_the_bucket_fails(serve, bodies):

@@ -4,7 +4,10 @@
 //! Work that waits for a share holds it only until that work ends, whatever the client does. It
 //! takes them in the order [`COMMITS`], [`STAGING`], [`FILES`], and each once, so it cannot deadlock.
 
-use std::sync::{LazyLock, OnceLock};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use alluvium_stdx::memory;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -24,6 +27,9 @@ pub(crate) static COMMITS: Share = Share::new(8, 3);
 pub(crate) static STAGING: Share = Share::new(16, 3);
 /// Parts while they are decoded, written as a data file and read back.
 pub(crate) static FILES: Share = Share::new(8, 4);
+
+/// How long one file has its part of [`FILES`]. From then on it counts only in its bucket.
+const FILE_TURN: Duration = Duration::from_secs(3);
 
 static BUDGET_BYTES: LazyLock<Option<u64>> =
     LazyLock::new(|| memory::budget().map(|bytes| bytes as u64));
@@ -71,6 +77,26 @@ impl Share {
 
     fn units_for(&self, bytes: u64) -> u32 {
         units_of(bytes.saturating_mul(self.copies))
+    }
+}
+
+/// Waits for the memory of a file, and runs its `write`. Each bucket has a share of its own in
+/// front of [`FILES`], so that one that stalls keeps that much memory, and stops no other.
+pub(crate) async fn write_file<T>(bucket: &str, bytes: u64, write: impl Future<Output = T>) -> T {
+    static BUCKETS: Mutex<BTreeMap<String, Arc<Share>>> = Mutex::new(BTreeMap::new());
+    let share = {
+        let mut all = BUCKETS.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = || Arc::new(Share::new(FILES.divisor, FILES.copies));
+        Arc::clone(all.entry(bucket.to_owned()).or_insert_with(new))
+    };
+    let (_of_bucket, of_all) = (share.take(bytes).await, FILES.take(bytes).await);
+    let mut write = pin!(write);
+    match tokio::time::timeout(FILE_TURN, &mut write).await {
+        Ok(written) => written,
+        Err(_elapsed) => {
+            drop(of_all);
+            write.await
+        }
     }
 }
 

@@ -2,12 +2,10 @@
 //! together.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use alluvium_query::Pending;
 use alluvium_rows::{omitted, slice_bytes};
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::FileContent;
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::limits::{BODY_BYTES_MAX, SEAL_BYTES};
 use alluvium_types::{DatasetKey, LogIndex, Rejection, Schema};
@@ -35,14 +33,12 @@ use crate::tables::write::table_write::TableWrite;
 mod events;
 pub(crate) mod loader;
 mod request;
+mod seal_wait;
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
 const PART_BYTES: u64 = BODY_BYTES_MAX as u64 / 2;
 /// Arrow bytes that one upsert may have: its rows are sorted by key in memory before they are proposed.
 const UPSERT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
-
-/// How long a large commit waits for seals, whose bucket may be slow.
-const SEAL_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Collects batches that become visible atomically. Dropping it unfinished discards them and
 /// releases their space.
@@ -404,7 +400,7 @@ async fn add_buffered(
         permit = Some(Upload::take_permit(uploads, &COMMITS, bytes).await?);
         // A seal takes no share, and a small budget has no capacity for one beside this commit.
         if FILES.input_bytes_max().is_some_and(|it| it < SEAL_BYTES) {
-            tokio::time::timeout(SEAL_WAIT_MAX, await_seals(tables)).await.unwrap_or(Ok(()))?;
+            seal_wait::await_seals(tables).await?;
         }
     }
     for (table, buffer) in writes.iter_mut().zip(buffers) {
@@ -415,20 +411,6 @@ async fn add_buffered(
         }
     }
     Ok(permit)
-}
-
-/// Waits until the planned seals are written, or have failed.
-async fn await_seals(tables: &Tables) -> Result<(), Error> {
-    for (dataset, file) in catalog::planned(tables.cx.view())? {
-        let plan = catalog::file(tables.cx.view(), dataset, file, LogIndex::MAX)?;
-        if plan.is_some_and(|it| matches!(it.content, FileContent::Seal { .. })) {
-            match tables.inventory.await_file(dataset, file).await {
-                Ok(_) | Err(Error::JobFailed { .. }) => {}
-                Err(error) => return Err(error),
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Reads buffered rows, which were checked before.

@@ -10,7 +10,7 @@ use alluvium_state_machine::catalog;
 use alluvium_types::limits::UPLOAD_PARTS_MAX;
 use alluvium_types::{
     Command, DatasetKey, FileFault, LogIndex, Maintenance, Outcome, PlanFile, Rejection, Stage,
-    StageContent,
+    StageContent, bucket_of,
 };
 use arrow::array::{ArrayRef, AsArray as _, BinaryArray, RecordBatch, UInt32Array};
 use arrow::buffer::OffsetBuffer;
@@ -24,7 +24,7 @@ use super::buffer::Buffer;
 use super::{RENEW, Upload};
 use crate::error::{Error, error_chain};
 use crate::files::by_reference::FileParts;
-use crate::runtime::write_budget::{FILES, WAITING_PARTS};
+use crate::runtime::write_budget::{WAITING_PARTS, write_file};
 
 /// Each failure in a row doubles the parts that go through the log before the next attempt.
 const DOUBLINGS_MAX: u32 = 10;
@@ -149,22 +149,23 @@ impl Upload {
         };
         self.begun.get_or_insert((plan.dataset, index));
         self.check_erasures(plan.dataset)?;
-        let ((mut sender, written), inventory) = (oneshot::channel(), Arc::clone(&self.inventory));
+        let ((sender, written), inventory) = (oneshot::channel(), Arc::clone(&self.inventory));
         let (bytes, mut bodies) = (parts.buffer.bytes(), parts.read());
+        let location = inventory.location_of(plan.dataset)?;
         let write = async move {
-            let _permit = tokio::select! {
-                biased;
-                () = sender.closed() => return,
-                permit = FILES.take(bytes) => permit,
-            };
-            let written = async move {
+            let written = async {
+                // The upload may have ended while this waited.
+                if sender.is_closed() {
+                    return Err(Error::UploadAborted);
+                }
                 let mut parts = FileParts::new(plan);
                 while let Some((rows, body)) = bodies.try_next().await? {
                     parts.push(rows, body);
                 }
                 parts.write(&inventory, file).await
             };
-            drop(sender.send(written.await));
+            let written = write_file(bucket_of(&location), bytes, written).await;
+            drop(sender.send(written));
         };
         self.tasks.on_writers("write-file", write.boxed());
         let unstaged = self.unstaged.get_or_insert_default();
