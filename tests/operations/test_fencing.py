@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import time
 
 import psycopg
 import pytest
@@ -133,6 +134,31 @@ def test_the_schedule_of_a_copy_leaves_the_backups_alone(serve, stack, tmp_path)
     start_fenced(stack, copy)
     wait_for(lambda: "another copy" in str(copy.cli("status")["alarms"]))
     assert set(place.rglob("*.json")) == before != set()
+
+
+def test_a_copy_adds_no_backup_after_one_of_the_original(serve, stack, tmp_path):
+    original, place = serve(), str(tmp_path / "backups")
+    original.sql("CREATE TABLE t (id int)")
+    original.cli("backup", "create", place)
+    copy = start_fenced(stack, running_copy_of(original))
+    original.cli("backup", "create", place)
+    copy.sql(*["INSERT INTO t VALUES (1)"] * 10)
+    assert "another copy" in copy.failure("backup", "create", place)
+    copy.cli("backup", "create", place + "-of-the-copy")
+
+
+def test_a_node_leaves_a_location_that_another_cluster_has_claimed(original, serve, tmp_path):
+    lake, other = tmp_path / "lake", serve("--delta-lake=off")
+    lake.rename(tmp_path / "lost")
+    lake.mkdir()
+    other.cli("bucket", "add", "lake", lake.as_uri())
+    other.sql("CREATE TABLE t WITH (bucket = 'lake') AS SELECT 7 AS id")
+    other.cli("seal", "t")
+    (lake / "_alluvium/epoch-1").unlink()
+    original.sql("INSERT INTO t VALUES (2)")
+    # The last check of the epoch holds for a second.
+    time.sleep(1)
+    assert "another bucket or cluster" in original.failure("seal", "t")
 
 
 def test_a_corrupt_epoch_file_locks_no_node_out(original):

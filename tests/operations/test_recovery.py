@@ -150,6 +150,7 @@ def test_a_restore_refuses_a_location_that_is_not_its_own(serve, tmp_path):
         (tmp_path / "link/inside", "original cluster"),
         (tmp_path, "original cluster"),
         (other, "not empty"),
+        (node.data / "buckets/local/inside", "overlaps the bucket"),
         ("b/files", "backup location"),
         ("restored/files", "data directory"),
         ("memory://", "memory"),
@@ -216,6 +217,8 @@ def test_a_cluster_is_restored_from_s3_to_s3_and_grows(serve, stack, tmp_path):
     for url in ("s3://recovery", "s3://recovery/old/", "s3://recovery/old/new"):
         assert "overlaps" in offline(node, *restore, "--files-url", url).stderr
     succeed(node, *restore, "--files-url=s3://recovery/new")
+    inside = "--data-dir=other", *restore[-3:], "--files-url=s3://recovery/new/in/side"
+    assert "overlaps the bucket" in offline(node, *restore[:-4], *inside).stderr
     replace_data(node, node.directory / "restored")
     second = serve(*FLAGS, peer=True, first=node)
     assert (
@@ -354,6 +357,12 @@ def test_a_file_is_rebuilt_rather_than_discarded(serve, tmp_path):
         "rebuilt"
     ] * 2
     assert_healthy(node)
+    output.unlink()
+    inputs.pop().unlink()
+    only = "--id=" + str(int(output.stem.split("-")[1], 16))
+    assert node.cli("file", "discard", only)["confirmation"] is None
+    assert len(node.cli("file", "repair", only)["files"]) == 2
+    assert_healthy(node)
     lake.rename(tmp_path / "unmounted")
     lake.mkdir()
     assert "confirmation" not in node.failure("file", "discard")
@@ -448,7 +457,9 @@ def test_a_stream_table_with_a_lance_table_loses_its_file_and_keeps_its_heads(se
         node.sql(f"INSERT INTO t VALUES ('2026-03-01', {version})")
         node.cli("seal", "t")
     make_unrebuildable(node, node.data).unlink()
-    (lost,) = discard(node)["files"]
+    plan = discard(node)
+    assert "Lance table" in str(plan["notices"])
+    (lost,) = plan["files"]
     assert lost["key_ranges"] == ["day from 2026-03-01 to 2026-03-01", "v from 1 to 2"]
     node.sql("INSERT INTO t VALUES ('2026-03-01', 3)")
     assert node.rows("SELECT v FROM t") == [(3,)]

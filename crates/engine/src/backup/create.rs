@@ -123,6 +123,7 @@ impl BackupWriter {
                 "history of this cluster, whose directory was rolled back",
             ));
         }
+        self.inventory.buckets.check_backup_epoch(&place.url, &repository.bucket).await?;
         let (files, mut notices) = (data_files(state.as_ref())?, self.omissions(state.as_ref())?);
 
         let mut upload = Upload { repository, copied_bytes: 0, coverage: Coverage::of(&files) };

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use alluvium_metastore::RocksStore;
 use alluvium_state_machine::{View, catalog};
 use alluvium_stdx::durable;
+use alluvium_storage::layout::marker_key;
 use alluvium_storage::place::directory;
 use alluvium_storage::{Bucket, DataFileName, DurableLocal, Journal};
 use alluvium_types::{BucketName, BucketPlace, ErrorKind};
@@ -61,8 +62,8 @@ impl Destination {
         Ok(destination)
     }
 
-    /// Refuses the locations of the original's buckets, empty or not: a running member checks a
-    /// marker only once, and would write and delete files of the same names.
+    /// Refuses the locations of the original's buckets, empty or not: its members would lose
+    /// their bucket.
     pub(super) fn check_against(&self, original: &dyn View) -> Result<(), Error> {
         for (name, record) in catalog::buckets(original)? {
             if let Some(place) = &record.place {
@@ -101,6 +102,7 @@ impl Destination {
         state: &Arc<RocksStore>,
         may_continue: bool,
     ) -> Result<Bucket, Error> {
+        self.check_ancestors(config).await?;
         let is_empty = self.prepare(config).await?;
         let occupied = || {
             let message = format!("cannot restore into {}: it is not empty", self.place.url);
@@ -124,6 +126,31 @@ impl Destination {
             Err(error) if error.kind() != ErrorKind::Unavailable => Err(occupied()),
             found => found,
         }
+    }
+
+    /// Refuses a location within any cluster's bucket. A backup does not know those of settings.
+    async fn check_ancestors(&self, config: &Config) -> Result<(), Error> {
+        let mut marked = None;
+        if let Some(path) = directory(&self.place.url)? {
+            let path = real_path(&path);
+            let has_marker = |it: &&std::path::Path| it.join(marker_key().as_ref()).exists();
+            marked = path.ancestors().skip(1).find(has_marker).map(|it| it.display().to_string());
+        } else {
+            let mut url = self.place.url.trim_end_matches('/');
+            while let Some((parent, _)) = url.rsplit_once('/').filter(|it| !it.0.ends_with('/')) {
+                url = parent;
+                let place = BucketPlace { url: url.to_owned(), ..self.place.clone() };
+                let bucket = config.machine.shared_bucket(self.name.as_str(), &place)?;
+                // The keys may be valid only for the prefix itself.
+                if matches!(bucket.head(&marker_key()).await, Ok(Some(_))) {
+                    marked = Some(place.url);
+                }
+            }
+        }
+        let Some(other) = marked else { return Ok(()) };
+        let message =
+            format!("cannot restore into {}: it overlaps the bucket at {other}", self.place.url);
+        Err(fault_with_hint(ErrorKind::InvalidArgument, message, HINT))
     }
 
     /// Returns whether the location is empty. A directory is created if it is missing.

@@ -112,6 +112,11 @@ impl FileRecovery<'_> {
                 }
                 Search::Nowhere => {}
             }
+            if source.is_none() && 1 < cx.members().len() && cx.is_shared(file.table().dataset)? {
+                report.notices.push(format!(
+                    "{label} may be in the disk cache of another member; run `alluvium file repair` on each first"
+                ));
+            }
             report.files.push(file.describe(cx.view(), source)?);
             for (table, record) in &file.users {
                 hash.update(
@@ -229,6 +234,11 @@ impl Loss {
         }
         let mut notices =
             vec![format!("{label} loses up to {} rows, and all of its history", self.rows)];
+        if catalog::lance(view, table.dataset)?.is_some() {
+            notices.push(format!(
+                "the Lance table of {label} may have the last copy of these rows; read it first"
+            ));
+        }
         for (child, key) in catalog::references_to(view, &table.name)? {
             let (child, key) = (child.name, key.name);
             notices

@@ -63,6 +63,8 @@ impl BackupJob {
         }
         let repository = Repository::open_to_write(writer.cx.config.machine.as_ref(), &self.place)?;
         let newest_ms = writer.newest(&repository).await?.map(|it| it.time_ms);
+        // A bucket shows a copy sooner, because its epoch is raised more often.
+        writer.inventory.buckets.check_epochs().await?;
         writer.inventory.buckets.check_backup_epoch(url, &repository.bucket).await?;
         let (begun_ns, age) = (clock.monotonic_ns(), newest_ms.and_then(|it| clock.age_of(it)));
         if let Some(age) = age.filter(|age| *age < self.every) {

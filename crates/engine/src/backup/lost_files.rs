@@ -86,17 +86,26 @@ pub(super) struct StoredFile {
 }
 
 impl FileRecovery<'_> {
-    /// Reads the files of a scope. Returns their number, and the lost ones, inputs of compactions
+    /// Reads the files of a scope, and the inputs of its lost ones. Returns their number,
+    /// and the lost ones, inputs of compactions
     /// before their outputs. The caller holds a read lease.
     pub(super) async fn find(&self, scope: &FileScope) -> Result<(u64, Vec<StoredFile>), Error> {
-        let files = self.select(scope).await?;
+        let (mut wanted, mut others) = self.select(scope).await?;
         self.integrity.await_files(LogIndex::MAX).await?;
-        let mut lost = Vec::new();
-        for batch in files.chunks(CHECKS_AT_ONCE) {
-            lost.extend(try_join_all(batch.iter().map(|file| self.is_lost(file))).await?);
+        let (mut checked, mut files) = (0, Vec::new());
+        while !wanted.is_empty() {
+            let mut lost = Vec::new();
+            for batch in wanted.chunks(CHECKS_AT_ONCE) {
+                lost.extend(try_join_all(batch.iter().map(|file| self.is_lost(file))).await?);
+            }
+            checked += wanted.len() as u64;
+            for (file, _) in std::mem::take(&mut wanted).into_iter().zip(lost).filter(|it| it.1) {
+                // It can be rebuilt only from intact inputs, whether the scope names them or not.
+                wanted.extend(others.extract_if(.., |it| file.is_made_from(it)));
+                files.push(file);
+            }
         }
-        let checked = files.len() as u64;
-        let files = Vec::from_iter(files.into_iter().zip(lost).filter(|it| it.1).map(|it| it.0));
+        files.sort_by_key(|file| file.record().file);
         let buckets = BTreeSet::from_iter(files.iter().map(StoredFile::bucket));
         for bucket in buckets {
             // A bucket that is not mounted, or is another one, lacks every file.
@@ -105,7 +114,8 @@ impl FileRecovery<'_> {
         Ok((checked, files))
     }
 
-    async fn select(&self, scope: &FileScope) -> Result<Vec<StoredFile>, Error> {
+    /// Returns the files of a scope, and all others.
+    async fn select(&self, scope: &FileScope) -> Result<(Vec<StoredFile>, Vec<StoredFile>), Error> {
         let only = match &scope.table {
             Some(name) => Some(self.tables.proposer.target(name).await?.record.dataset),
             None => None,
@@ -113,24 +123,28 @@ impl FileRecovery<'_> {
         let (view, mut all) = (self.integrity.cx.view(), BTreeMap::<_, Vec<_>>::new());
         for table in holders::tables(view)? {
             for record in catalog::files(view, table.dataset, LogIndex::MAX)? {
-                let is_named = scope.files.is_empty() || scope.files.contains(&record.file);
-                if is_named && record.attested().is_some() {
+                if record.attested().is_some() {
                     let place = (record.file, file_key(table.dataset, &record));
                     all.entry(place).or_default().push((table.clone(), record));
                 }
             }
         }
-        all.retain(|_, users| only.is_none_or(|only| users.iter().any(|it| it.0.dataset == only)));
-        if let Some(file) = scope.files.iter().find(|file| all.keys().all(|it| it.0 != **file)) {
+        // Only the table that wrote a file has its plan.
+        all.values_mut().for_each(|users| users.sort_by_key(|(_, record)| record.is_shared()));
+        let all = all.into_iter().map(|((_, key), users)| StoredFile { key, users });
+        let (named, others): (Vec<_>, Vec<_>) = all.partition(|file| {
+            (scope.files.is_empty() || scope.files.contains(&file.record().file))
+                && only.is_none_or(|only| file.users.iter().any(|it| it.0.dataset == only))
+        });
+        let is_absent = |file: &&FileId| named.iter().all(|it| it.record().file != **file);
+        if let Some(file) = scope.files.iter().find(is_absent) {
             let owner =
                 scope.table.as_ref().map_or(String::new(), |it| format!(" in table {it:?}"));
             let message = format!("data file {file} does not exist{owner}");
             let hint = "`alluvium verify` lists the files that are missing or corrupt";
             return Err(fault_with_hint(ErrorKind::NotFound, message, hint));
         }
-        // Only the table that wrote a file has its plan.
-        all.values_mut().for_each(|users| users.sort_by_key(|(_, record)| record.is_shared()));
-        Ok(all.into_iter().map(|((_, key), users)| StoredFile { key, users }).collect())
+        Ok((named, others))
     }
 
     pub(super) async fn is_lost(&self, file: &StoredFile) -> Result<bool, Error> {
@@ -176,6 +190,13 @@ impl StoredFile {
 
     pub(super) fn attested(&self) -> &Attested {
         self.record().attested().expect("only attested files are selected")
+    }
+
+    fn is_made_from(&self, other: &Self) -> bool {
+        let record = self.record();
+        let inputs = record.compaction_inputs().unwrap_or_default();
+        inputs.iter().chain(record.earlier_slices()).any(|it| *it == other.record().file)
+            && other.users.iter().any(|it| it.0.dataset == self.table().dataset)
     }
 
     fn bucket(&self) -> &str {

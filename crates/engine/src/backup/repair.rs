@@ -110,6 +110,11 @@ impl FileRecovery<'_> {
         {
             unclear = Some(format!("the rescue bucket: {}", error_chain(&error)));
         }
+        if let Some(leaves) = catalog::kept(self.integrity.cx.view(), file.table().dataset)?.leaves
+            && let Err(error) = inventory.buckets.get(&leaves.bucket)?.get(key).await
+        {
+            unclear = Some(format!("the table's previous bucket: {}", error_chain(&error)));
+        }
         Ok(unclear.map_or(Search::Nowhere, Search::Unclear))
     }
 

@@ -466,6 +466,6 @@ pub(crate) fn identity_of(dir: &DataDir, name: &str) -> BucketIdentity {
     identity(Uuid::from_u128(dir.identity().cluster_id), name)
 }
 
-fn identity(cluster: Uuid, name: &str) -> BucketIdentity {
+pub(super) fn identity(cluster: Uuid, name: &str) -> BucketIdentity {
     BucketIdentity { cluster, bucket: Uuid::new_v5(&cluster, name.as_bytes()) }
 }

@@ -18,12 +18,13 @@ use futures::TryFutureExt as _;
 use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+use uuid::Uuid;
 
 use crate::config::Config;
 use crate::error::{Error, error_chain};
 use crate::runtime::blocking::blocking;
 use crate::runtime::machine::Machine;
-use crate::store::bucket_registry::BucketRegistry;
+use crate::store::bucket_registry::{BucketRegistry, identity};
 use crate::store::data_dir::{DataDir, read_identity};
 use crate::store::state_file::{self, Stored};
 
@@ -58,6 +59,7 @@ struct Progress {
 /// The epochs of this node.
 #[derive(Debug)]
 pub(super) struct Epochs {
+    cluster: Uuid,
     node: u64,
     path: PathBuf,
     /// Whether the file was corrupt, so that a bucket's epoch must be taken for this directory's.
@@ -88,6 +90,7 @@ impl Epochs {
             !saved.epochs.is_empty() && !is_same_directory(original, own) && runs(original, dir);
         let saved = Saved { directory: directory.to_string_lossy().into_owned(), ..saved };
         Arc::new(Self {
+            cluster: Uuid::from_u128(dir.identity().cluster_id),
             node: dir.identity().node_id,
             path,
             is_lost,
@@ -141,7 +144,12 @@ impl Epochs {
         }
         progress.checked_ns = None;
         let shown = bucket.epoch(self.node).await?;
-        let own = self.own(key, bucket, shown)?;
+        let own = self.own(key, bucket, shown);
+        if key == bucket.name() && !matches!(own, Ok(own) if shown == Some(own)) {
+            // The location may have been emptied, and claimed by another cluster.
+            bucket.is_marked(&identity(self.cluster, key)).await?;
+        }
+        let own = own?;
         progress.checked_ns = Some(now_ns);
         if must_raise {
             (progress.raised_ns, progress.written.1) = (Some(now_ns), true);
