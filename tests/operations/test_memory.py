@@ -243,7 +243,7 @@ def test_a_stalled_bucket_stops_no_load_into_another(serve, stack, bodies):
     store.send_signal(signal.SIGSTOP)
     with ThreadPoolExecutor(3) as pool:
         stalled = [pool.submit(node.attempt, "append", "far", file) for _ in range(3)]
-        wait_for(lambda: 3 <= node.attempt("log", "tail", "-n", "100").stdout.count("by reference"))
+        wait_for(lambda: 3 <= node.attempt("log", "tail", "-n", "100").stdout.count("plan a file"))
         append(node, 0, bodies)
         has_waited = "continues through the log" in node.log.read_text()
         store.send_signal(signal.SIGCONT)

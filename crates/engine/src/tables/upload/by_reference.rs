@@ -164,7 +164,7 @@ impl Upload {
                 }
                 parts.write(&inventory, file).await
             };
-            let written = write_file(bucket_of(&location), bytes, written).await;
+            let written = write_file(bucket_of(&location), bytes, written.boxed()).await;
             drop(sender.send(written));
         };
         self.tasks.on_writers("write-file", write.boxed());
