@@ -290,7 +290,7 @@ def test_whichever_object_is_lost_the_list_offers_only_what_restores(serve):
     for path, data in contents(node.directory / "b").items():
         path.write_bytes(data[:-1])
         ranges = offered(node)
-        assert (ranges == whole) == (path.parent.name == "coverage"), path
+        assert (ranges == whole) == (path.parent.name in ("coverage", "_alluvium")), path
         for point in {
             it for low, high in ranges for it in (low, (low + high) // 2, high)
         }:

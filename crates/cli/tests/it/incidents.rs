@@ -86,7 +86,17 @@ mod slow {
 
     #[test]
     fn memory() {
-        pytest(&["test_memory.py", "-k", "not quick"]);
+        pytest(&["test_memory.py", "-k", "not quick and not concurrent"]);
+    }
+
+    #[test]
+    fn memory_of_concurrent_writes() {
+        pytest(&["test_memory.py", "-k", "concurrent and local"]);
+    }
+
+    #[test]
+    fn memory_of_concurrent_writes_by_reference() {
+        pytest(&["test_memory.py", "-k", "concurrent and not local"]);
     }
 
     #[test]

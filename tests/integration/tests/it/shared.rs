@@ -323,8 +323,8 @@ async fn a_place_that_nobody_has_claimed_is_claimed_by_the_first_file_alone() {
     let puts = server.answered("PUT");
     assert_eq!(
         (puts.len(), puts.values().sum::<u64>()),
-        (3, 3),
-        "a trial, a marker and a file: {puts:?}"
+        (4, 4),
+        "a trial, a marker, the epoch of its writer and a file: {puts:?}"
     );
     three.stop().await;
 }
