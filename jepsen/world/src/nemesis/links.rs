@@ -188,7 +188,7 @@ pub(super) fn partial_sides(followers: &[NodeId]) -> (&[NodeId], &[NodeId]) {
     followers.split_at(majority(followers.len() + 1))
 }
 
-/// The leader reaches one member of a connected majority. The remaining nodes reach nobody.
+/// The leader reaches one member of a connected majority. The remaining nodes are isolated.
 fn partial(leader: NodeId, others: &[NodeId]) -> Option<Cut> {
     let (connected, isolated) = partial_sides(others);
     let contact = *connected.first()?;
