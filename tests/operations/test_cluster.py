@@ -38,8 +38,9 @@ def test_a_leader_with_a_full_disk_transfers_leadership_and_stays_in_service(clu
     nodes[0].sql("CREATE TABLE t (id int)")
     nodes[0].cli("cluster", "transfer-leader", "1")
     filler = Path(f"/proc/{nodes[0].process.pid}/cwd/data/filler")
-    with filler.open("wb") as file:
-        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free)
+    with filler.open("wb", buffering=0) as file, pytest.raises(OSError, match="No space"):
+        while True:
+            file.write(bytes(1 << 20))
     wait_for(lambda: nodes[0].cli("status")["leader"] in (2, 3))
     for node in nodes:
         node.sql("INSERT INTO t VALUES (1)")
