@@ -159,6 +159,11 @@ impl History {
         ENTRY_BYTES + self.tombstones.bytes + self.rows.bytes
     }
 
+    /// Returns whether it has the facts for a lookup, or can be extended to have them.
+    fn reaches(&self, parts: &Parts, at: LogIndex) -> bool {
+        self.upto < at || self.covers(parts)
+    }
+
     fn covers(&self, parts: &Parts) -> bool {
         self.tombstones.floor <= parts.tombstones_after && self.rows.floor <= parts.deltas_after
     }
@@ -177,11 +182,16 @@ impl Lookup<'_> {
         parts: &'a Parts,
         index: &Index,
     ) -> Result<HistoryAt<'a>, Miss> {
-        let (dataset, at) =
-            ((self.dataset.key(), self.dataset.record.schema_version, index.id), self.dataset.at);
+        let (version, at) = (self.dataset.record.schema_version, self.dataset.at);
+        let key = |is_past| (self.dataset.key(), version, index.id, is_past);
+        let reaches = |it: &Arc<Mutex<History>>| lock(it).reaches(parts, at);
         // Shared, so that concurrent lookups of a table extend its history once.
-        let shared: Arc<Mutex<History>> =
-            lock(&self.caches.histories).get(&dataset).unwrap_or_default();
+        let cached = |is_past| lock(&self.caches.histories).get(&key(is_past));
+        let (dataset, shared) = match cached(false).unwrap_or_default() {
+            present if reaches(&present) => (key(false), present),
+            // A change feed or a refresh reads from before a seal or a compaction.
+            _ => (key(true), cached(true).filter(reaches).unwrap_or_default()),
+        };
         let mut history = lock(&shared);
         if history.too_large_at == Some(parts.tombstones_after) {
             return Err(Miss::NeedsScan);

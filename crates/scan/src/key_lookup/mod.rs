@@ -86,6 +86,8 @@ impl<E: std::error::Error> From<E> for Miss {
 
 /// With the generation, which an erasure changes.
 type FileKey = (DatasetKey, FileId, u32);
+/// With the index, and whether it is the one for lookups that are too old for the other.
+type HistoryKey = (DatasetKey, SchemaVersion, u128, bool);
 /// The rows of a delta, and their schema.
 type DecodedDelta = (Schema, Vec<RecordBatch>);
 
@@ -93,8 +95,7 @@ type DecodedDelta = (Schema, Vec<RecordBatch>);
 pub struct KeyCaches {
     /// At the newest index that was asked for.
     parts: Mutex<Cache<DatasetKey, Parts>>,
-    /// By schema version and index.
-    histories: Mutex<Cache<(DatasetKey, SchemaVersion, u128), Mutex<History>>>,
+    histories: Mutex<Cache<HistoryKey, Mutex<History>>>,
     deltas: Mutex<Cache<(DatasetKey, LogIndex), DecodedDelta>>,
     /// By index.
     layouts: Mutex<Cache<(FileKey, u128), Layout>>,
