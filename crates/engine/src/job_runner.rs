@@ -44,10 +44,11 @@ pub(crate) enum Job {
     Backup,
     Erase,
     Ttl,
+    Refresh,
 }
 
 impl Job {
-    const ALL: [Self; 19] = [
+    const ALL: [Self; 20] = [
         Self::Seal,
         Self::Compact,
         Self::Expire,
@@ -67,6 +68,7 @@ impl Job {
         Self::Backup,
         Self::Erase,
         Self::Ttl,
+        Self::Refresh,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -90,6 +92,7 @@ impl Job {
             Self::Backup => "backup",
             Self::Erase => "erase",
             Self::Ttl => "ttl",
+            Self::Refresh => "refresh",
         }
     }
 
@@ -109,14 +112,22 @@ impl Job {
                 | Self::Import
                 | Self::Backup
                 | Self::Ttl
+                | Self::Refresh
         )
+    }
+
+    /// Returns whether it decides for each of its parts how long that rests, and whether a pause
+    /// applies to it.
+    fn paces_itself(self) -> bool {
+        self == Self::Refresh
     }
 
     /// Returns whether it reads values of rows, so that its errors can quote one.
     #[rustfmt::skip]
     fn quotes_rows(self) -> bool {
         match self {
-            Self::Import | Self::Ttl | Self::Lance | Self::Index | Self::Autotune => true,
+            Self::Import | Self::Ttl | Self::Lance | Self::Index | Self::Autotune
+            | Self::Refresh => true,
             Self::Seal | Self::Compact | Self::Expire | Self::Uploads | Self::Format | Self::Log
             | Self::Caches | Self::Scrub | Self::Files | Self::Delta | Self::Rescue | Self::Digests
             | Self::Backup | Self::Erase => false,
@@ -139,6 +150,7 @@ impl Job {
                 | Self::Import
                 | Self::Backup
                 | Self::Ttl
+                | Self::Refresh
         )
     }
 }
@@ -225,7 +237,7 @@ impl JobRunner {
                 job.run(&component).await.map_err(|error| self.log_failure(P::JOB, &error))
             };
             self.run(P::JOB, logged).await;
-            if P::JOB.is_of_cluster() {
+            if P::JOB.is_of_cluster() && !P::JOB.paces_itself() {
                 let took = Duration::from_nanos(clock.monotonic_ns().saturating_sub(begun_ns));
                 rest = took.saturating_mul(REST_FACTOR).min(REST_MAX);
             }
@@ -249,7 +261,7 @@ impl JobRunner {
     pub(crate) async fn run(&self, job: Job, work: impl Future<Output = Result<(), String>>) {
         let cx = &self.cx;
         let decides = cx.leads() && cx.lifecycle.has_caught_up() && !cx.raft.is_quarantined();
-        let is_paused = match job.can_pause() {
+        let is_paused = match job.can_pause() && !job.paces_itself() {
             true => catalog::is_paused(cx.view(), job.name()),
             false => Ok(false),
         };

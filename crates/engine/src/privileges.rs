@@ -156,6 +156,7 @@ impl Identity {
             Step::Create(_)
             | Step::Stream(..)
             | Step::Consumer(..)
+            | Step::MaterializedView(..)
             | Step::CreateWith(_)
             | Step::CreateIndex(..)
             | Step::Catalog(_)

@@ -55,6 +55,8 @@ pub(crate) fn is_kept(table: Table) -> bool {
             | Table::InheritedIndex
             | Table::StreamTable
             | Table::StreamCounters
+            | Table::MaterializedView
+            | Table::ViewProgress
     )
 }
 

@@ -51,6 +51,7 @@ use crate::exec::stream::{Limits, QueryStream, Running};
 use crate::kept::{KeptPart, restrict_inner_sides};
 use crate::plan::Planner;
 use crate::plan::session::SharedSession;
+use crate::refresh::RefreshQuery;
 
 use kept::Candidate;
 
@@ -427,8 +428,12 @@ impl QueryEngine {
                 let pool = PoolCell::default();
                 let write = Box::pin(planner.explained_write(&sql, &scope, memory_bytes)).await?;
                 let sql = write.unwrap_or(sql);
-                let batches =
-                    planner.start(&sql, &scope, memory_bytes, &pool, restrict_inner_sides).await?;
+                let batches = match sql.bound::<RefreshQuery>() {
+                    Some(it) => Box::pin(planner.refresh(&it, &scope, memory_bytes, &pool)).await,
+                    None => {
+                        planner.start(&sql, &scope, memory_bytes, &pool, restrict_inner_sides).await
+                    }
+                }?;
                 // An error means that the reader has gone, which the task hears, too.
                 drop(planned.send(batches.schema()));
                 Ok((

@@ -24,6 +24,9 @@ mod kept;
 // DML, DDL, `GRANT` and other changes; prepared statements.
 mod statement;
 
+// The refresh of a materialized view.
+mod refresh;
+
 // `INSERT` of constants, which needs no plan.
 mod literal_insert;
 
@@ -51,7 +54,7 @@ pub use alluvium_scan::activity::statistics::StatementTimer;
 pub use alluvium_scan::key_lookup::LOOKUP_UNSEALED_ROWS_MAX;
 pub use alluvium_scan::metrics::{CacheBytes, CacheReads, Events, Seconds, Timings, seconds};
 pub use alluvium_scan::request::{CancelToken, Cancelled, QueryRequest};
-pub use alluvium_scan::snapshot::effects::{Counter, Effects, LockCall};
+pub use alluvium_scan::snapshot::effects::{Counter, Effects, LockCall, ViewWaits};
 pub use alluvium_scan::snapshot::uncommitted::{BoundColumns, IntermediateTable};
 pub use alluvium_scan::snapshot::uncommitted::{ChangedRows, Part, Pending, SessionNames};
 pub use alluvium_scan::sources::{BucketSource, JobReport, Sources, SystemSource};
@@ -85,6 +88,7 @@ pub use engine::{QueryConfig, QueryEngine};
 pub use exec::stream::QueryStream;
 pub use literal_insert::LiteralInsert;
 pub use plan::formula::Formula;
+pub use refresh::{RefreshQuery, RefreshReport};
 pub use statement::checks::{CHECKED_TABLE, violations, violations_with};
 pub use statement::clones::{CatalogStatement, NewClone};
 pub use statement::create_table::{bound_columns, storable};

@@ -59,7 +59,21 @@ pub fn table_at(
         None => catalog::dataset(view.as_ref(), key, scope.names_at)?
             .map_or(record.name, |present| present.name),
     };
-    DatasetAt::of(view, record, at).map(Some)
+    let table = DatasetAt::of(view, record, at)?;
+    if table.schema.is_materialized_view()
+        && let Some(definition) = catalog::materialized_definition(view.as_ref(), key)?
+        && !catalog::may_read_sources(view.as_ref(), &definition.query)?
+    {
+        return Err(owner_lost(&table.record.name));
+    }
+    Ok(Some(table))
+}
+
+/// Returns the error for a materialized view whose owner cannot run its query.
+#[must_use]
+pub fn owner_lost(view: &DatasetName) -> Error {
+    let reason = "its owner was dropped, or may no longer read what it reads".to_owned();
+    Error::ViewBroken { view: view.to_string(), reason }
 }
 
 /// Reads the table of a view. Views have no history, so it may be newer than the query's snapshot:

@@ -7,6 +7,9 @@
 // Nearest neighbors, full-text and hybrid search.
 pub mod search;
 
+// Waiting for a materialized view.
+pub mod view_waits;
+
 // The heads of streams.
 pub mod streams;
 

@@ -417,7 +417,7 @@ impl TableOrView {
     /// Returns its columns.
     pub fn arrow(&self) -> SchemaRef {
         match self {
-            Self::Dataset(dataset) => Arc::clone(&dataset.arrow),
+            Self::Dataset(dataset) => dataset.shown(&dataset.arrow),
             Self::View(view) => Arc::clone(&view.arrow),
         }
     }

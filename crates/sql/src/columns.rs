@@ -74,7 +74,7 @@ pub struct Columns {
 }
 
 impl Columns {
-    pub(crate) fn add(&mut self, name: &str, sql_type: SqlType, level: usize) -> ColumnId {
+    pub fn add(&mut self, name: &str, sql_type: SqlType, level: usize) -> ColumnId {
         self.columns.push(Column {
             qualifier: Vec::new(),
             name: name.to_owned(),
@@ -97,7 +97,7 @@ impl Columns {
     }
 
     /// Adds a column that the statement cannot name.
-    pub(crate) fn hidden(&mut self, name: &str) -> ColumnId {
+    pub fn hidden(&mut self, name: &str) -> ColumnId {
         self.add(name, SqlType::Unknown, 0)
     }
 

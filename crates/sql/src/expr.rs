@@ -170,7 +170,7 @@ pub struct Order {
 pub type SortKey = (Expr, Order);
 
 impl Order {
-    pub(crate) const ASCENDING: Self = Self { is_ascending: true, has_nulls_first: false };
+    pub const ASCENDING: Self = Self { is_ascending: true, has_nulls_first: false };
 }
 
 impl Call {
@@ -187,7 +187,7 @@ impl Call {
 }
 
 impl Kind {
-    pub(crate) fn of(self, args: impl Into<Vec<Expr>>) -> Expr {
+    pub fn of(self, args: impl Into<Vec<Expr>>) -> Expr {
         Expr { kind: self, args: args.into() }
     }
 }
@@ -206,10 +206,11 @@ impl From<Literal> for Expr {
 
 impl Expr {
     pub(crate) const NULL: Self = Self { kind: Kind::Literal(Literal::Null), args: Vec::new() };
+    pub const FALSE: Self = Self { kind: Kind::Literal(Literal::Boolean(false)), args: Vec::new() };
     pub(crate) const TRUE: Self =
         Self { kind: Kind::Literal(Literal::Boolean(true)), args: Vec::new() };
 
-    pub(crate) fn integer(value: i64) -> Self {
+    pub fn integer(value: i64) -> Self {
         Literal::Integer(value).into()
     }
 
@@ -223,13 +224,13 @@ impl Expr {
     }
 
     /// Returns a call that needs no typing.
-    pub(crate) fn call_of_catalog(name: &str, args: impl Into<Vec<Self>>) -> Self {
+    pub fn call_of_catalog(name: &str, args: impl Into<Vec<Self>>) -> Self {
         let args = args.into();
         let call = Call { evaluator: Evaluator::Catalog, ..Call::named(name, args.len()) };
         Kind::Call(call.into()).of(args)
     }
 
-    pub(crate) fn aggregate(name: &str, argument: Self) -> Self {
+    pub fn aggregate(name: &str, argument: Self) -> Self {
         Kind::Aggregate(Call::named(name, 1).into()).of([argument])
     }
 
@@ -241,7 +242,7 @@ impl Expr {
     }
 
     /// Adds sort keys to an aggregate or a window function.
-    pub(crate) fn add_order(&mut self, keys: &[SortKey]) {
+    pub fn add_order(&mut self, keys: &[SortKey]) {
         if let Kind::Aggregate(call) | Kind::Window(call) = &mut self.kind {
             call.order.extend(keys.iter().map(|(_, order)| order));
             self.args.extend(keys.iter().map(|(key, _)| key.clone()));
@@ -349,7 +350,7 @@ impl Expr {
         self.args.iter().for_each(|arg| arg.each(visit));
     }
 
-    pub(crate) fn has_subquery(&self) -> bool {
+    pub fn has_subquery(&self) -> bool {
         self.any(&mut |it| matches!(it.kind, Kind::Subquery(..)))
     }
 
@@ -363,7 +364,7 @@ impl Expr {
     }
 
     /// Returns the columns that it reads, also through subqueries.
-    pub(crate) fn columns(&self) -> ColumnSet {
+    pub fn columns(&self) -> ColumnSet {
         let mut found = ColumnSet::new();
         self.each(&mut |part| match &part.kind {
             Kind::Subquery(_, rel) => found.extend(rel.outer_columns()),

@@ -50,7 +50,7 @@ pub use expr::{
     Call, Evaluator, Exclusion, Expr, Kind, Literal, Order, SortKey, SubqueryKind, Unary,
 };
 pub use internal::{Internal, Rounding, Underflow, Use};
-pub use rel::{Aggregate, Computed, JoinKind, Op, Rel, Sharing};
+pub use rel::{Aggregate, Computed, JoinKind, Op, Rel, Sharing, pass_on};
 pub use sql_type::{SqlType, any_vector, is_vector};
 pub use types::{NUMERIC_SCALE, UNROUNDED, UNSIZED_NUMERIC, declared_type, field_of, format_named};
 pub use typing::{

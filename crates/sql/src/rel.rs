@@ -138,7 +138,7 @@ macro_rules! expressions {
 }
 
 impl Op {
-    pub(crate) fn over(self, inputs: impl Into<Vec<Rel>>) -> Rel {
+    pub fn over(self, inputs: impl Into<Vec<Rel>>) -> Rel {
         Rel { op: self, inputs: inputs.into() }
     }
 
@@ -161,7 +161,7 @@ impl Op {
 }
 
 /// Adds columns to a list, unless it has them.
-pub(crate) fn pass_on(list: &mut Vec<Computed>, columns: impl IntoIterator<Item = ColumnId>) {
+pub fn pass_on(list: &mut Vec<Computed>, columns: impl IntoIterator<Item = ColumnId>) {
     let mut present = ColumnSet::from_iter(list.iter().map(|(id, _)| *id));
     list.extend(columns.into_iter().filter(|id| present.insert(*id)).map(|id| (id, id.into())));
 }
@@ -169,24 +169,24 @@ pub(crate) fn pass_on(list: &mut Vec<Computed>, columns: impl IntoIterator<Item 
 impl Rel {
     pub(crate) const UNIT: Self = Self { op: Op::Unit, inputs: Vec::new() };
 
-    pub(crate) fn take(&mut self) -> Self {
+    pub fn take(&mut self) -> Self {
         std::mem::replace(self, Self::UNIT)
     }
 
     /// Puts an operator on top, unless its list is empty.
-    pub(crate) fn add<T>(&mut self, op: fn(Vec<T>) -> Op, list: Vec<T>) {
+    pub fn add<T>(&mut self, op: fn(Vec<T>) -> Op, list: Vec<T>) {
         if !list.is_empty() {
             *self = op(list).over([self.take()]);
         }
     }
 
-    pub(crate) fn filter(mut self, conditions: Vec<Expr>) -> Self {
+    pub fn filter(mut self, conditions: Vec<Expr>) -> Self {
         self.add(Op::Filter, conditions);
         self
     }
 
     /// Keeps only these columns.
-    pub(crate) fn keep(self, columns: impl IntoIterator<Item = ColumnId>) -> Self {
+    pub fn keep(self, columns: impl IntoIterator<Item = ColumnId>) -> Self {
         let mut kept = Vec::new();
         pass_on(&mut kept, columns);
         Op::Project(kept).over([self])
@@ -259,7 +259,7 @@ impl Rel {
         }
     }
 
-    pub(crate) fn column_set(&self) -> ColumnSet {
+    pub fn column_set(&self) -> ColumnSet {
         self.columns().into_iter().collect()
     }
 
@@ -295,7 +295,7 @@ impl Rel {
     }
 
     /// As [`Self::each`]. An operator is visited before its inputs.
-    pub(crate) fn each_mut(&mut self, visit: &mut dyn FnMut(&mut Self)) {
+    pub fn each_mut(&mut self, visit: &mut dyn FnMut(&mut Self)) {
         fn subqueries(value: &mut Expr, visit: &mut dyn FnMut(&mut Rel)) {
             if let Kind::Subquery(_, rel) = &mut value.kind {
                 rel.each_mut(visit);

@@ -34,6 +34,7 @@ mod lineage;
 mod load;
 mod locks;
 mod maintenance;
+mod materialized;
 mod namespaces;
 mod preview;
 mod profiles;

@@ -4,16 +4,13 @@
 //! read as of; pass [`LogIndex::MAX`] for the latest.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::str::FromStr;
 
 use alluvium_types::{
-    BucketName, DatasetKey, DatasetName, FileId, KeyBlock, LogIndex, Schema, SchemaVersion,
-    SessionId, StageContent, UserName, limits,
+    DatasetKey, FileId, KeyBlock, LogIndex, Schema, SchemaVersion, StageContent, limits,
 };
 
 use crate::record::{
-    BucketRecord, DatasetCounters, DatasetRecord, DeltaRecord, FileContent, FileRecord,
-    SweepRecord, UploadRecord, UserRecord, ViewRecord,
+    DatasetCounters, DatasetRecord, DeltaRecord, FileContent, FileRecord, SweepRecord, UploadRecord,
 };
 use crate::view::{ScanRange, View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
@@ -38,7 +35,9 @@ mod identity;
 mod lineage;
 mod locks;
 mod maintenance;
+mod materialized;
 mod merge;
+mod named;
 mod names;
 mod namespace_identity;
 mod privileges;
@@ -68,14 +67,14 @@ pub use definition_history::{DatasetDefinition, RowRule, definition, may_be_rewr
 pub(crate) use definitions::{branch_namespace, namespace};
 pub use definitions::{
     declared_types, defaults, dependents, dialect, enforces_keys, has_namespace, namespaces,
-    properties, query_view, query_views, view_changed_at, view_names,
+    properties, query_view, query_views, stored_queries, stored_query, view_changed_at, view_names,
 };
 pub(crate) use dependencies::dependent_uses;
 pub use dependencies::{ColumnUses, Reliance, TableColumns, columns_at, is_in_profile, view_uses};
 pub(crate) use erasure::root_of;
 pub use erasure::{
     awaits_erasure, backup_locations, erased_files, erasure, erasure_hashes, erasure_keys,
-    erasure_queue, erasures, families, rewritten_at, unpruned, unreached,
+    erasure_queue, erasures, families, rebuilt_views, rewritten_at, unpruned, unreached,
 };
 pub use erasure_keys::{ErasedKeys, RowSelector, locate};
 pub use erasure_scope::{ErasureScope, erasure_roots, namesakes};
@@ -92,7 +91,14 @@ pub use lineage::{
 };
 pub use locks::{leases, locked_until};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
+pub(crate) use materialized::named_on_main;
+pub use materialized::{
+    MaterializedView, holding_view, materialized_definition, materialized_over, materialized_view,
+    materialized_views, may_read_sources, owner_rights,
+};
 pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
+use named::by_name;
+pub use named::{bucket, buckets, is_session_of, session_owner, user, users, view_named, views};
 pub use names::{all_names, find, key_of, list, live, names, stored};
 pub(crate) use names::{name_key, name_record};
 pub use namespace_identity::{NamespaceId, is_granted, undrop_fault};
@@ -138,84 +144,6 @@ pub fn dataset(
         record.bucket = bucket;
     }
     Ok(Some(record))
-}
-
-/// Returns a view as it is defined now.
-///
-/// # Errors
-/// A local fault.
-pub fn view_named(view: &dyn View, name: &DatasetName) -> Result<Option<ViewRecord>, ViewError> {
-    record_at(view, Table::View, &Key::name(name), LogIndex::MAX)
-}
-
-/// Returns all views as they are defined now, by name.
-///
-/// # Errors
-/// A local fault.
-pub fn views(view: &dyn View) -> Result<Vec<(DatasetName, ViewRecord)>, ViewError> {
-    by_name(view, Table::View)
-}
-
-/// Returns a user as it is now.
-///
-/// # Errors
-/// A local fault.
-pub fn user(view: &dyn View, name: &UserName) -> Result<Option<UserRecord>, ViewError> {
-    record_at(view, Table::User, &Key::user(name), LogIndex::MAX)
-}
-
-/// Returns a bucket as it is now, also one that was removed; nothing when the log never had one of that name.
-///
-/// # Errors
-/// A local fault.
-pub fn bucket(view: &dyn View, name: &str) -> Result<Option<BucketRecord>, ViewError> {
-    record_at(view, Table::Bucket, &Key::bucket(name), LogIndex::MAX)
-}
-
-/// Returns all buckets of the log, by name, with those that were removed.
-///
-/// # Errors
-/// A local fault.
-pub fn buckets(view: &dyn View) -> Result<Vec<(BucketName, BucketRecord)>, ViewError> {
-    by_name(view, Table::Bucket)
-}
-
-/// Returns the user whose a session is; nothing for one that is anybody's, or is not open.
-///
-/// # Errors
-/// A local fault.
-pub fn session_owner(view: &dyn View, id: SessionId) -> Result<Option<UserName>, ViewError> {
-    record_at(view, Table::SessionOwner, &Key::session(id), LogIndex::MAX)
-}
-
-/// Says whether somebody may use a session: to everybody but its user it is not there.
-///
-/// # Errors
-/// A local fault.
-pub fn is_session_of(view: &dyn View, id: SessionId, actor: &str) -> Result<bool, ViewError> {
-    Ok(session_owner(view, id)?.is_none_or(|owner| owner.as_str() == actor))
-}
-
-/// Returns all users as they are now, by name.
-///
-/// # Errors
-/// A local fault.
-pub fn users(view: &dyn View) -> Result<Vec<(UserName, UserRecord)>, ViewError> {
-    by_name(view, Table::User)
-}
-
-/// Returns the newest records of a table whose keys are names.
-fn by_name<N: FromStr, R: bincode::Decode<()>>(
-    view: &dyn View,
-    table: Table,
-) -> Result<Vec<(N, R)>, ViewError> {
-    let mut found = Vec::new();
-    for (key, value) in view.scan_prefix(table, &Key::empty(), LogIndex::MAX)? {
-        let name = String::from_utf8(key.0).ok().and_then(|name| name.parse().ok());
-        let name = name.ok_or(ViewError::Dangling { table })?;
-        found.push((name, decode_record(table, &value)?));
-    }
-    Ok(found)
 }
 
 /// Returns a schema of a dataset.

@@ -94,6 +94,7 @@ pub fn record(bytes: &[u8]) -> bool {
 fn is_value_of(table: Table, value: &[u8]) -> bool {
     match table {
         Table::Clock | Table::SessionCount | Table::Rewind => is_record::<u64>(table, value),
+        Table::Rewritten | Table::BackupLocation => is_record::<u64>(table, value),
         Table::Session => is_record::<SessionRecord>(table, value),
         Table::SessionResult => is_record::<ResultRecord>(table, value),
         Table::SessionByActivity | Table::Planned | Table::PausedJob => value.is_empty(),
@@ -132,7 +133,6 @@ fn is_value_of(table: Table, value: &[u8]) -> bool {
         Table::Clone => is_record::<crate::record::CloneRecord>(table, value),
         Table::Family | Table::EnforceKeys | Table::FormerName | Table::CopyOnWrite => value == b"",
         Table::Namespace => is_record::<Option<String>>(table, value),
-        Table::QueryView => is_record::<crate::record::QueryViewRecord>(table, value),
         Table::Properties => is_record::<crate::record::PropertiesRecord>(table, value),
         Table::FormerDefinition => is_record::<crate::catalog::FormerDefinition>(table, value),
         Table::Dependency => is_record::<Vec<crate::record::Dependency>>(table, value),
@@ -153,22 +153,25 @@ fn is_value_of(table: Table, value: &[u8]) -> bool {
         Table::BranchNamespace => is_record::<crate::record::BranchNamespace>(table, value),
         Table::BranchBase => is_record::<crate::record::BaseRecord>(table, value),
         Table::Erasure => is_record::<crate::record::ErasureRecord>(table, value),
-        Table::Rewritten | Table::BackupLocation => is_record::<u64>(table, value),
         Table::ErasurePart | Table::ErasureQueue => true,
         Table::Tag => is_record::<crate::record::TagRecord>(table, value),
         Table::Lance => is_record::<LanceRecord>(table, value),
-        Table::StreamTable | Table::StreamCounters | Table::StreamHead => of_streams(table, value),
-        Table::FirstPosition | Table::RetiredHeads | Table::Consumer => of_streams(table, value),
+        Table::StreamTable | Table::StreamCounters | Table::StreamHead => of_other(table, value),
+        Table::FirstPosition | Table::RetiredHeads | Table::QueryView => of_other(table, value),
+        Table::MaterializedView | Table::ViewProgress | Table::Consumer => of_other(table, value),
     }
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "its caller has matched the table")]
-fn of_streams(table: Table, value: &[u8]) -> bool {
+fn of_other(table: Table, value: &[u8]) -> bool {
     match table {
         Table::StreamTable => is_record::<crate::record::StreamTableRecord>(table, value),
         Table::StreamCounters => is_record::<crate::record::StreamCounters>(table, value),
         Table::StreamHead => is_record::<crate::record::StreamHead>(table, value),
         Table::FirstPosition => is_record::<i64>(table, value),
+        Table::MaterializedView => is_record::<crate::record::MaterializedViewRecord>(table, value),
+        Table::QueryView => is_record::<crate::record::QueryViewRecord>(table, value),
+        Table::ViewProgress => is_record::<crate::record::ViewProgress>(table, value),
         Table::Consumer => is_record::<crate::record::ConsumerRecord>(table, value),
         Table::RetiredHeads => value.is_empty(),
         _ => false,

@@ -17,6 +17,7 @@ mod files;
 mod follow;
 mod lineage;
 mod locks;
+mod materialized;
 mod search;
 mod streams;
 
@@ -25,11 +26,14 @@ pub use clustering::{Layout, Slice};
 pub(crate) use definitions::PropertiesRecord;
 pub use definitions::{Properties, QueryViewRecord, SequenceRecord};
 pub use dependencies::{BoundForeignKey, Dependency};
-pub use erasure::{ErasedFile, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage};
+pub use erasure::{
+    ErasedFile, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage, RebuiltView,
+};
 pub use files::{FileContent, FileRecord, FileState, SweepRecord};
 pub use follow::{FollowPhase, FollowRecord, SchemaConnectorRecord};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
 pub use locks::{LockHolder, RecentLocks};
+pub use materialized::{MaterializedViewRecord, Rebuild, ViewProgress};
 pub use search::{IndexRecord, ProfileRecord, TrialRecord, TuningRecord};
 pub use streams::{
     ConsumerRecord, StreamCounters, StreamHead, StreamMode, StreamRules, StreamTableRecord,

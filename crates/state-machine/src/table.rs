@@ -187,11 +187,15 @@ pub enum Table {
     /// The earliest time of the changes that a rewind has moved to a time, by that time. Latest
     /// only.
     Rewind = 85,
+    /// [`crate::record::MaterializedViewRecord`] by dataset. Latest only.
+    MaterializedView = 86,
+    /// [`crate::record::ViewProgress`] by dataset. Latest only.
+    ViewProgress = 87,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 85] = [
+    pub const ALL: [Self; 87] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -277,6 +281,8 @@ impl Table {
         Self::RetiredHeads,
         Self::Consumer,
         Self::Rewind,
+        Self::MaterializedView,
+        Self::ViewProgress,
     ];
 
     /// Returns the byte that stands for the table in stored keys.

@@ -10,7 +10,7 @@ use alluvium_types::{
     FilePart, Keep, KeepChange, KeyBlockBuilder, KeyValue, LogIndex, Maintenance, Object,
     OpenSession, OpenSessionOf, Outcome, PutView, Redaction, Register, Response, Role, RowFilter,
     RowSource, Schema, SchemaChange, Seal, Secret, SecretName, SessionRef, Stage, StageContent,
-    Step, Swept, Tombstone, TombstoneSource, Transaction, UploadId, Upsert, UserName, ViewColumn,
+    Step, Tombstone, TombstoneSource, Transaction, UploadId, Upsert, UserName, ViewColumn,
     ViewDefinition, codec::ALIGNMENT, codec::FORMAT_VERSION, encode_key,
 };
 use alluvium_types::{SchemaVersion, Sequence, SessionId};
@@ -28,6 +28,7 @@ mod keyed;
 mod lance;
 mod lineage;
 mod maintenance;
+pub(crate) mod materialized;
 mod search;
 mod streams;
 mod time;
@@ -162,6 +163,9 @@ impl Workload {
         if alluvium_types::codec::DEPENDENCY_FORMAT <= self.format && self.prng.one_in(24) {
             return self.stream_change(view, &record, index);
         }
+        if alluvium_types::codec::DEPENDENCY_FORMAT <= self.format && self.prng.one_in(30) {
+            return Ok((self.view_change(view, &record, index)?, Bytes::new()));
+        }
         if LANCE <= self.format && self.prng.one_in(12) {
             return Ok((self.lance(dataset), Bytes::new()));
         }
@@ -189,7 +193,7 @@ impl Workload {
             29..=31 => (self.compact(view, &record, index)?, Bytes::new()),
             32..=36 => (self.attest(view, dataset)?, Bytes::new()),
             37 => (self.expire(&record, index), Bytes::new()),
-            38 => (swept(view, dataset)?, Bytes::new()),
+            38 => (maintenance::swept(view, dataset)?, Bytes::new()),
             _ if self.prng.one_in(4) => (Command::Drop(Drop { dataset }), Bytes::new()),
             _ => (Command::Checkpoint(Checkpoint::Point), Bytes::new()),
         })
@@ -486,13 +490,4 @@ impl Workload {
         }
         builder.build_set().expect("few keys").as_bytes().clone()
     }
-}
-
-fn swept(view: &dyn View, dataset: DatasetKey) -> Result<Command, ViewError> {
-    let waiting = catalog::sweepable(view)?;
-    let (dataset, files) = match waiting.first() {
-        Some((dataset, file, _)) => (*dataset, vec![*file]),
-        None => (dataset, Vec::new()),
-    };
-    Ok(Command::Swept(Swept { dataset, files }))
 }

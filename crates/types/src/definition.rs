@@ -207,9 +207,14 @@ pub enum DefinitionFault {
     ConsumerNotFound(String),
     #[error("could not advance consumer {0:?}: it is no longer at the FROM position")]
     ConsumerMoved(String),
+    #[error("materialized view {0:?} {1}")]
+    MaterializedView(String, String),
 }
 
 impl DefinitionFault {
+    /// The reason of a [`Self::MaterializedView`] for a write.
+    pub const ONLY_REFRESHED: &str = "cannot be written; change its sources, and refresh it";
+
     /// Returns the kind by which protocols report it.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
@@ -229,6 +234,7 @@ impl DefinitionFault {
             | Self::SequenceRange(..)
             | Self::StreamTable(..)
             | Self::Immutable(_)
+            | Self::MaterializedView(..)
             | Self::FrozenOnBranch(_) => ErrorKind::InvalidArgument,
             Self::SchemaNotEmpty(..)
             | Self::Depended(..)

@@ -34,6 +34,7 @@ pub mod limits;
 mod lineage;
 mod lock;
 mod maintenance;
+mod materialized;
 mod name;
 mod profile;
 mod recipe;
@@ -96,6 +97,7 @@ pub use maintenance::{
     FilePart, HoldKind, Maintenance, PlanFile, PolicySetting, Reservation, RewindClock,
     TablePolicy, is_tag_name,
 };
+pub use materialized::{INTERNAL_COLUMNS, MaterializedViewChange, ViewRefresh};
 pub use name::{BucketName, DatasetName, SecretName, UserName};
 pub use profile::{Profile, ProfileChange, ProfileFault, ProfileOptions};
 pub use recipe::{Codec, Recipe};

@@ -81,6 +81,12 @@ pub const CONSUMERS_MAX: usize = 1_024;
 pub const CONSUMER_TABLES_MAX: usize = 64;
 /// The longest hold of a consumer: ten years of twelve months of 31 days.
 pub const CONSUMER_HOLD_MS_MAX: u64 = 10 * 12 * 31 * 24 * 60 * 60 * 1_000;
+/// Materialized views of a cluster.
+pub const MATERIALIZED_VIEWS_MAX: usize = 1_024;
+/// The age up to which a materialized view keeps the changes of its sources that it lacks.
+pub const MATERIALIZED_VIEW_HOLD_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+/// The longest interval of an automatic refresh: twelve months of 31 days.
+pub const REFRESH_MS_MAX: u64 = 12 * 31 * 24 * 60 * 60 * 1_000;
 /// Keys of one erasure below cluster format 15.
 pub const ERASURE_KEYS_MAX: u32 = 4_096;
 /// Keys of one erasure from that format on.

@@ -188,14 +188,14 @@ impl Schema {
     /// # Errors
     /// What is wrong with the first bad column.
     pub fn validate(&self) -> Result<(), Error> {
-        if self.fields.is_empty() {
+        if self.shown_fields().is_empty() {
             return Err(Error::SchemaEmpty);
         }
         let count = self.fields.iter().map(count_fields).sum();
         if count > COLUMNS_MAX {
             return Err(Error::TooManyColumns { limit: COLUMNS_MAX, count });
         }
-        validate_fields(&self.fields, 1)?;
+        validate_fields(self.shown_fields(), 1)?;
         self.validate_keys()
     }
 

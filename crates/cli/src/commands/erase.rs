@@ -166,6 +166,7 @@ fn receipt_of(it: &v1::Erasure, format: Format) -> Record {
         ("keys", json!(it.keys)),
         ("keys_hash", json!(it.keys_hash)),
         ("files", files),
+        ("views", json!(it.views)),
         ("members", json!(it.members)),
         ("backups", json!(it.backups)),
         ("backups_before", json!(it.backups_before)),

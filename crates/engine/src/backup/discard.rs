@@ -215,6 +215,13 @@ impl Loss {
                 "consumer \"{name}\" needs the history of {label}; drop the consumer"
             ));
         }
+        if let Some((name, _)) =
+            catalog::holding_view(view, table, now_ms)?.filter(|it| it.1 < floor)
+        {
+            found.push(format!(
+                "materialized view \"{name}\" needs the history of {label}; refresh it WITH NO DATA"
+            ));
+        }
         if let Some(name) = catalog::branch_of(view, table.dataset)?
             && catalog::branch(view, &name)?
                 .is_some_and(|it| it.index.0 == table.dataset.incarnation.0)

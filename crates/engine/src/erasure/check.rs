@@ -77,6 +77,7 @@ impl Eraser {
                             .extend(self.check_files(open.id, table, matches, &mut read).await?);
                     }
                 }
+                problems.extend(self.check_views(open.id)?);
             }
             H::StrayObjects => problems = self.find_leftovers(open, matches).await?,
             H::HiddenObjects => problems = self.find_hidden(open, matches).await?,
@@ -99,6 +100,26 @@ impl Eraser {
             // An erasure does not change these.
             H::RemovedBuckets | H::Sources | H::Backups | H::UserObjects => {}
             H::Records(R::KeyHashes | R::UserText) => {}
+        }
+        Ok(problems)
+    }
+
+    /// A rebuilt view has no key to search for, so none of its rows may be older than the erasure.
+    fn check_views(&self, id: LogIndex) -> Result<Vec<String>, Error> {
+        let (view, mut problems) = (self.cx.view(), Vec::new());
+        for rebuilt in catalog::rebuilt_views(view, id)? {
+            let Some(table) = catalog::dataset(view, rebuilt.table, LogIndex::MAX)? else {
+                continue;
+            };
+            let files = catalog::files(view, table.dataset, LogIndex::MAX)?;
+            if table.floor < rebuilt.floor
+                || files.iter().any(|file| file.attested().is_some_and(|it| it.first_index < id))
+            {
+                problems.push(format!(
+                    "materialized view {} has rows from before its rebuild",
+                    table.name
+                ));
+            }
         }
         Ok(problems)
     }

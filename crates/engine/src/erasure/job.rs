@@ -58,6 +58,7 @@ impl Eraser {
         }
         let is_done = match open.record.stage {
             ErasureStage::Rewriting => self.rewrite(open, clean).await?,
+            ErasureStage::Rebuilding => self.await_views(open).await?,
             ErasureStage::Deleting => self.finish_deleting(open).await?,
             ErasureStage::Redacting { .. }
             | ErasureStage::Purging
@@ -69,6 +70,17 @@ impl Eraser {
             self.propose(ErasureChange::Advance { erasure, stage, seen: open.seen }).await?;
         }
         Ok(())
+    }
+
+    /// Returns whether the `refresh` job has rebuilt the materialized views over the tables.
+    async fn await_views(&self, open: &Open) -> Result<bool, Error> {
+        let views =
+            catalog::materialized_over(self.cx.view(), open.tables.iter().map(|it| it.dataset))?;
+        let Some(view) = views.iter().find(|it| it.progress.rebuild.is_some()) else {
+            return Ok(true);
+        };
+        self.wait_for(&format!("the rebuild of materialized view {}", view.table.name)).await;
+        Ok(false)
     }
 
     /// Does this member's part of a stage. Returns the problems that a check has found.

@@ -66,6 +66,7 @@ impl Eraser {
         let seen = self.proposer.linearizable().await?;
         let _lease = self.inventory.leases.take(seen);
         let named = self.proposer.target(name).await?;
+        named.check_is_table()?;
         let request = Request::new(&named.schema, keys)?;
         let families = scope::families(self.cx.view(), &named.record, &named.schema)?;
         for table in families.iter().flatten() {

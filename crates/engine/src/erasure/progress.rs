@@ -81,7 +81,10 @@ impl Progress {
     ) -> Option<LogIndex> {
         let blocks = |(other, record): &&(LogIndex, ErasureRecord)| match record.stage {
             ErasureStage::Rewriting => *other < id && self.of(*other).failure.is_none(),
-            ErasureStage::Deleting | ErasureStage::Redacting { .. } | ErasureStage::Purging => true,
+            ErasureStage::Rebuilding
+            | ErasureStage::Deleting
+            | ErasureStage::Redacting { .. }
+            | ErasureStage::Purging => true,
             ErasureStage::Complete | ErasureStage::Checking => false,
         };
         let mut others = queue.iter().filter(|(_, other)| overlap(own, other));

@@ -111,7 +111,15 @@ impl EraseJob {
                     eraser.progress.forget(*id);
                 }
                 known.record = record.clone();
-                let tables = catalog::families(cx.view(), &record.roots)?;
+                let mut tables = catalog::families(cx.view(), &record.roots)?;
+                // Their earlier objects go with those of the tables.
+                if matches!(record.stage, ErasureStage::Deleting | ErasureStage::Purging) {
+                    let views = catalog::rebuilt_views(cx.view(), *id)?;
+                    tables.extend(catalog::families(
+                        cx.view(),
+                        &Vec::from_iter(views.iter().map(|it| it.table)),
+                    )?);
+                }
                 due.push((Open { id: *id, record: record.clone(), tables, seen }, clean));
             }
         }

@@ -30,7 +30,7 @@ pub struct Erasure {
     pub keys: u64,
     /// A keyed BLAKE3 hash of the keys, in hexadecimal.
     pub keys_hash: String,
-    /// `rewriting`, `deleting`, `redacting`, `purging`, `complete` or `checking`.
+    /// `rewriting`, `rebuilding`, `deleting`, `redacting`, `purging`, `complete` or `checking`.
     pub state: &'static str,
     /// The members that have not done their part of that state.
     pub waiting_for: Vec<u64>,
@@ -40,6 +40,8 @@ pub struct Erasure {
     pub completed_at_ms: Option<u64>,
     /// The objects that had its rows.
     pub files: Vec<ReplacedFile>,
+    /// The materialized views that it has rebuilt.
+    pub views: Vec<String>,
     /// The members that have confirmed that they no longer have the rows.
     pub members: Vec<u64>,
     /// The locations whose backups from before `backups_before` may still have the rows.
@@ -101,6 +103,7 @@ impl Eraser {
             progress: self.progress_of(id)?,
             completed_at_ms: end.map(|end| end.at_ms),
             files: catalog::erased_files(view, id)?.into_iter().map(replaced).collect(),
+            views: catalog::rebuilt_views(view, id)?.iter().map(|it| it.name.to_string()).collect(),
             members: end.iter().flat_map(|end| &end.members).map(|node| node.0).collect(),
             backups: backups.into_iter().map(|(location, _)| location).collect(),
             backups_before,

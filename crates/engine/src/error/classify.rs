@@ -115,7 +115,9 @@ impl Error {
                     Fault::OtherSchema(..) => Some("55000"),
                     Fault::HeadMoved { .. } | Fault::WrongVersion(_) => Some("23505"),
                     Fault::StreamTable(..) => Some("42P16"),
-                    Fault::Immutable(_) | Fault::FrozenOnBranch(_) => Some("42809"),
+                    Fault::Immutable(_)
+                    | Fault::FrozenOnBranch(_)
+                    | Fault::MaterializedView(..) => Some("42809"),
                     Fault::ConsumerMoved(_) => Some("40001"),
                     Fault::LockHeld => Some("55P03"),
                     Fault::LocksExpired => Some("08006"),

@@ -40,6 +40,8 @@ pub enum AlarmKind {
     ConsumerLagging,
     /// A clock differs from those of the other members, or has jumped.
     ClockSkew,
+    /// The automatic refresh of a materialized view fails.
+    RefreshFailing,
 }
 
 impl AlarmKind {
@@ -53,6 +55,7 @@ impl AlarmKind {
         Self::BucketUnreachable,
         Self::ClockSkew,
         Self::JobFailing,
+        Self::RefreshFailing,
         Self::LaggingMember,
         Self::LowDisk,
         Self::BackupOverdue,
@@ -72,6 +75,7 @@ impl AlarmKind {
             Self::WritesRefused => "writes_refused",
             Self::Corruption => "corruption",
             Self::JobFailing => "job_failing",
+            Self::RefreshFailing => "refresh_failing",
             Self::LaggingMember => "lagging_member",
             Self::LowDisk => "low_disk",
             Self::FormatMismatch => "format_mismatch",

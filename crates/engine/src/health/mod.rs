@@ -26,6 +26,7 @@ mod clock;
 mod consumers;
 mod incidents;
 mod isolation;
+mod materialized;
 pub(crate) mod members;
 pub(crate) mod probes;
 mod report;
@@ -67,6 +68,7 @@ impl HealthChecker {
             self.local_alarms().into_iter().map(|it| it.on_member(self.cx.node_id())).collect(),
             self.connector_alarms(),
             self.consumer_alarms(),
+            self.view_alarms(),
             self.peer_alarms(),
         ]
         .concat()

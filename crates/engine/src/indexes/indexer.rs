@@ -166,7 +166,8 @@ impl Indexer {
             return Ok(None);
         }
         let schema =
-            catalog::schema(cx.view(), record.dataset, record.schema_version, LogIndex::MAX)?;
+            catalog::schema(cx.view(), record.dataset, record.schema_version, LogIndex::MAX)?
+                .shown();
         let stored = |record: IndexRecord| {
             Some(StoredIndex { column: segment_column(&record, &schema)?.clone(), record })
         };

@@ -83,6 +83,7 @@ fn main_only(command: &Command) -> Option<&'static str> {
         | Command::Keyed(KeyedWrite { write: RowWrite::Transaction(transaction), .. }) => {
             transaction.steps.iter().find_map(|step| match step {
                 Step::Define(definition) => main_only_definition(definition),
+                Step::MaterializedView(..) => Some("materialized views"),
                 Step::Connector(..) | Step::Follow(_) => Some("connectors"),
                 _ => None,
             })

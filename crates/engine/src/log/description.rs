@@ -107,7 +107,7 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
             Some(register.name.to_string())
         }
         Step::Tombstone(tombstone) => known(tombstone.dataset),
-        Step::NotErased { dataset, .. } => known(*dataset),
+        Step::NotErased { dataset, .. } | Step::MaterializedView(dataset, _) => known(*dataset),
         Step::Append(append) | Step::Fill(append) | Step::Adopt(append) => known(append.dataset),
         Step::Evolve(evolve) => known(evolve.dataset),
         Step::Reshape(reshape) => known(reshape.dataset),
@@ -371,6 +371,9 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::Reshape(step) => definitions::reshape(step, name_of),
         Step::Stream(dataset, change) => definitions::stream(&name_of(*dataset), change),
         Step::Consumer(name, change) => definitions::consumer(name, change),
+        Step::MaterializedView(dataset, change) => {
+            definitions::materialized_view(&name_of(*dataset), change)
+        }
         Step::LockRows(locks) => format!("lock rows of {}", name_of(locks.keys.dataset)),
         Step::AllUnchanged(tables) => format!("require {} tables unchanged", tables.len()),
         Step::Create(register) => format!("register {}", register.name),

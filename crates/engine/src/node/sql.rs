@@ -201,6 +201,11 @@ impl Node {
     /// As [`Node::sql`].
     pub async fn query(&self, sql: &Statement, options: SqlOptions) -> Result<QueryStream, Error> {
         let (executor, timer) = (self.executor(), self.parts.query.time(sql));
+        if sql.waits_for_view() {
+            let pending = executor.pending();
+            let waited = Box::pin(executor.query_with_waits(sql, options, &pending, None)).await;
+            return Ok(waited?.0.timed(timer));
+        }
         let Some(mut wait) = LockWait::of(&executor, sql, &options).await else {
             return Ok(executor.sql_over(sql, options, &executor.pending()).await?.timed(timer));
         };

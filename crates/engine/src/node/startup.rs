@@ -44,6 +44,7 @@ use crate::runtime::lifecycle::Lifecycle;
 use crate::runtime::startup_progress::Opening;
 use crate::runtime::tasks::{ConsensusThreads, Tasks};
 use crate::sql::cache_eviction::EvictionJob;
+use crate::sql::refresh_job::RefreshJob;
 use crate::sql::sources::open_query;
 use crate::sql::ttl::TtlJob;
 use crate::store::bucket_registry::BucketRegistry;
@@ -185,6 +186,7 @@ impl Node {
             ),
             replica.periodic(Arc::new(own.importer()), ImportJob::new(replica.runner.clone())),
             replica.periodic(Arc::new(own.executor()), TtlJob::new(replica.runner.clone())),
+            replica.periodic(Arc::new(own.executor()), RefreshJob::default()),
             replica.periodic(Arc::new(own.eraser()), EraseJob::default()).on_thread(),
             replica.until_stopped("peer-health", async move { health.poll_members().await }),
             replica.until_stopped("probes", async move { prober.probe().await }),

@@ -75,7 +75,7 @@ impl Tables {
         at: LogIndex,
     ) -> Result<DatasetInfo, Error> {
         let (view, dataset) = (self.cx.view(), record.dataset);
-        let schema = catalog::schema(view, dataset, record.schema_version, at)?;
+        let schema = catalog::schema(view, dataset, record.schema_version, at)?.shown();
         let files = catalog::current_files(view, dataset, at)?;
         let live: Vec<_> = files.iter().filter(|file| file.is_live()).collect();
         let attested = || live.iter().filter_map(|file| file.attested());

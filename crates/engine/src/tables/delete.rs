@@ -29,6 +29,7 @@ impl Tables {
         keys: TombstoneKeys,
     ) -> Result<Written, Error> {
         let target = self.proposer.target(name).await?;
+        target.check_is_table()?;
         if target.schema.key_columns.is_empty() {
             return Err(Error::Rejected(Rejection::Keyless));
         }
@@ -56,6 +57,7 @@ impl Tables {
         predicate: &str,
     ) -> Result<Written, Error> {
         let target = self.proposer.target(name).await?;
+        target.check_is_table()?;
         if target.schema.key_columns.is_empty() {
             return Err(Error::Rejected(Rejection::Keyless));
         }

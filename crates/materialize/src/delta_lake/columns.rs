@@ -19,7 +19,7 @@ pub(super) struct Columns {
 
 impl Columns {
     pub(super) fn new(schema: &Schema) -> Self {
-        let (fields, left_out) = fields(&schema.fields);
+        let (fields, left_out) = fields(schema.shown_fields());
         let schema = json!({ "type": "struct", "fields": fields }).to_string();
         // A quote in a column's name is escaped, so that no name looks like this.
         let has_local_time = ["type", "elementType"]

@@ -162,7 +162,7 @@ async fn differs(
     let schema = match catalog::schema(view, context.key(), twin.schema_version, LogIndex::MAX) {
         // The version is late, and its schema has expired.
         Err(ViewError::Dangling { .. }) => return Ok(false),
-        schema => schema?,
+        schema => schema?.shown(),
     };
     let Some(found) = unless_corrupt(read_twin(table, record, twin, &schema).await)? else {
         return Ok(true);

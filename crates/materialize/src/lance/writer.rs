@@ -131,7 +131,7 @@ impl LanceWriter {
         let Some(cut) = Cut::new(view, key, applied)?.filter(|cut| lowest <= cut.last) else {
             return Ok(LanceProgress::NeedsSeal);
         };
-        let schema = catalog::schema(view, key, cut.dataset.schema_version, LogIndex::MAX)?;
+        let schema = catalog::schema(view, key, cut.dataset.schema_version, LogIndex::MAX)?.shown();
         let twins = self.twins(context, &state, &cut, &schema, options).await?;
         if twins.len() < cut.files.len() {
             return Ok(LanceProgress::Writing { done: twins.len(), total: cut.files.len() });

@@ -1871,7 +1871,7 @@ pub struct Erasure {
     pub keys: u64,
     #[prost(string, tag = "6")]
     pub keys_hash: ::prost::alloc::string::String,
-    /// rewriting, deleting, redacting, purging, complete or checking.
+    /// rewriting, rebuilding, deleting, redacting, purging, complete or checking.
     #[prost(string, tag = "7")]
     pub state: ::prost::alloc::string::String,
     /// The members that have not done their part of that state.
@@ -1901,6 +1901,9 @@ pub struct Erasure {
     /// The other places that may still have the rows, because the erasure could not reach them.
     #[prost(string, repeated, tag = "17")]
     pub unreached: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The materialized views that it has rebuilt.
+    #[prost(string, repeated, tag = "18")]
+    pub views: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplacedFile {

@@ -36,7 +36,7 @@ pub(super) fn is_repeatable(plan: &LogicalPlan) -> PlanResult<bool> {
     clippy::wildcard_enum_match_arm,
     reason = "DataFusion's expressions; the rest call nothing"
 )]
-fn is_fixed(part: &Expr) -> bool {
+pub(crate) fn is_fixed(part: &Expr) -> bool {
     // Stable is not enough: `now()` is stable within one query.
     let is_immutable = |signature: &Signature| signature.volatility == Volatility::Immutable;
     match part {

@@ -3,7 +3,7 @@
 //! Before its first batch is returned, a query is retried: with smaller batches if it meets long
 //! values (`memory::long_values`), and with fewer nodes if a distributed attempt fails.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use datafusion::error::{DataFusionError, Result as PlanResult};
@@ -30,6 +30,8 @@ use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::slot::PoolCell;
 
 type Plan = Arc<dyn ExecutionPlan>;
+/// Shared: a caller reads the metrics of the plans that it has started.
+pub(crate) type ExecutedPlans = Arc<Mutex<Vec<Plan>>>;
 
 /// How much of a result is held back, and for how long after its first batch.
 const READ_AHEAD: (usize, Duration) = (4 * 1024 * 1024, Duration::from_secs(1));
@@ -43,6 +45,8 @@ pub(crate) struct Execution {
     /// Set until an attempt is local.
     pub(crate) coordinator: Option<Coordinator>,
     pub(crate) pool: PoolCell,
+    /// Gets the plan of each local attempt, with its metrics.
+    pub(crate) plans: Option<ExecutedPlans>,
 }
 
 impl Execution {
@@ -106,7 +110,11 @@ impl Execution {
                 Err(error) => self.coordinator = coordinator.after(&error),
             }
         }
-        Ok((execute_stream(self.prepare(local, &repeats)?, context)?, repeats))
+        let local = self.prepare(local, &repeats)?;
+        if let Some(plans) = &self.plans {
+            plans.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(&local));
+        }
+        Ok((execute_stream(local, context)?, repeats))
     }
 
     /// Returns the context of an attempt with batches of so many rows.

@@ -45,7 +45,7 @@ use crate::exec::error_mapping::from_datafusion;
 use crate::exec::slot::PoolCell;
 
 pub(crate) mod bound;
-mod cacheability;
+pub(crate) mod cacheability;
 pub(crate) mod columns;
 mod effects;
 pub(crate) mod execution;
@@ -128,6 +128,7 @@ impl Planner {
             .chain(effect_functions(scope))
             .chain(settings(scope))
             .chain([alluvium_relations::changes::log_index(scope)])
+            .chain([alluvium_relations::view_waits::wait_for_view(scope)])
             .chain([alluvium_relations::streams::stream_head(scope)]);
         for function in functions {
             state.register_udf(Arc::new(function)).map_err(Error::setup)?;
@@ -223,10 +224,8 @@ impl Planner {
             // The candidates are too few to be worth a second thread.
             state.config_mut().options_mut().optimizer.enable_round_robin_repartition = false;
         }
-        let plan = text_keys::read_as_views(plan.data).map_err(recovered)?;
-        let plan = text_filters::read_as_views(plan).map_err(recovered)?;
-        let (scope, pool) = (Arc::clone(scope), PoolCell::default());
-        Ok((Execution { state, plan, memory_bytes, scope, coordinator, pool }, columns))
+        let execution = Execution::of(plan.data, state, scope, memory_bytes).map_err(recovered)?;
+        Ok((Execution { coordinator, ..execution }, columns))
     }
 
     pub(crate) fn input(&self, sql: &Statement, scope: &QueryScope) -> Result<Input, Error> {
@@ -299,6 +298,31 @@ impl Planner {
             .into_iter()
             .for_each(|(written, schema, table)| names.add_built_in(&written, schema, table));
         Ok(names)
+    }
+}
+
+impl Execution {
+    /// Returns the execution of an optimized plan on this node.
+    fn of(
+        plan: LogicalPlan,
+        state: SessionState,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> PlanResult<Self> {
+        let plan = text_filters::read_as_views(text_keys::read_as_views(plan)?)?;
+        let (scope, pool) = (Arc::clone(scope), PoolCell::default());
+        Ok(Self { state, plan, memory_bytes, scope, coordinator: None, pool, plans: None })
+    }
+
+    /// As [`Self::of`], for a bound plan. Its result is exact: it searches no vector index.
+    pub(crate) fn local(
+        plan: LogicalPlan,
+        state: SessionState,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> PlanResult<Self> {
+        let plan = shared_filters::push_down(optimized(plan, scope, &state)?, &state)?;
+        Self::of(limit_scans(plan)?, state, scope, memory_bytes)
     }
 }
 

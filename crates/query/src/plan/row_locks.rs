@@ -132,7 +132,9 @@ fn locked(
             && alias.as_ref().is_none_or(|it| it.columns.is_empty());
         match TableOrView::by_name(&schemas::stored(schema, &table.value), scope.at, scope) {
             Ok(Some(TableOrView::Dataset(table)))
-                if is_plain && !table.schema.key_columns.is_empty() =>
+                if is_plain
+                    && !(table.schema.key_columns.is_empty()
+                        || table.schema.is_materialized_view()) =>
             {
                 found.push((called.clone(), table));
             }

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
+use datafusion::execution::context::SessionState;
+use datafusion::sql::sqlparser::ast::Query;
 
 use alluvium_relations::identity::referenced;
 use alluvium_relations::lower::Lowered;
@@ -76,8 +78,11 @@ impl Planner {
         budget.1 =
             budget.1.checked_sub(1).ok_or_else(|| broken("it reads too many views".into()))?;
         let is_own = scope.is_own_view(&name);
-        let rights =
-            if is_own { Some(scope.rights.clone()) } else { owner_rights(&record, scope)? };
+        let rights = if is_own {
+            Some(scope.rights.clone())
+        } else {
+            catalog::owner_rights(scope.sources.view.as_ref(), &record)?
+        };
         let rights = rights.ok_or_else(|| broken("its owner was dropped".to_owned()))?;
         let is_open = is_own || scope.can_read_all();
         let (mode, plan) =
@@ -157,6 +162,37 @@ impl Planner {
         (mode, plan)
     }
 
+    /// Returns the query of a view, and the session in which its names mean its sources. `scope` is
+    /// its [`inner_scope`].
+    pub(crate) async fn stored_query(
+        &self,
+        view: &QueryView,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> Result<(Query, SessionState), Error> {
+        self.with_sources(view, scope, &mut (memory_bytes, EXPANSIONS_MAX)).await
+    }
+
+    async fn with_sources(
+        &self,
+        view: &QueryView,
+        scope: &Arc<QueryScope>,
+        budget: &mut (usize, usize),
+    ) -> Result<(Query, SessionState), Error> {
+        let memory_bytes = budget.0;
+        let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
+        for source in view.sources.iter().filter(|it| referenced(&it.written).is_none()) {
+            if let Some(view) = query_view(source.name.as_str(), true, scope)? {
+                let table = self.view_table(view, (scope, scope.default_index()), budget).await?;
+                let table = with_columns(table, Some(source.columns.clone())).map_err(recovered)?;
+                scope.bound().insert(source.written.clone(), table);
+            }
+        }
+        let mut query = *alluvium_sql::parser::stored_query(&view.query)?;
+        alluvium_sql::syntax::precedence::restore(&mut query);
+        Ok((query, self.state(scope, memory_bytes)?))
+    }
+
     async fn plan_query(
         &self,
         (view, reading): (&QueryView, Reading),
@@ -165,16 +201,7 @@ impl Planner {
     ) -> Result<Planned, Error> {
         let memory_bytes = budget.0;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
-        for source in view.sources.iter().filter(|it| referenced(&it.written).is_none()) {
-            if let Some(view) = query_view(source.name.as_str(), true, &scope)? {
-                let table = self.view_table(view, (&scope, scope.default_index()), budget).await?;
-                let table = with_columns(table, Some(source.columns.clone())).map_err(recovered)?;
-                scope.bound().insert(source.written.clone(), table);
-            }
-        }
-        let mut query = *alluvium_sql::parser::stored_query(&view.query)?;
-        alluvium_sql::syntax::precedence::restore(&mut query);
-        let state = self.state(&scope, memory_bytes)?;
+        let (query, state) = self.with_sources(view, &scope, budget).await?;
         let mut definition = Definition { query, reading, state };
         let planned = definition.lower(Vec::new());
         let misfit = planned.as_ref().map_or(usize::MAX, |it| misfit_of(it, view));
@@ -215,18 +242,8 @@ fn misfit_of(planned: &Lowered, view: &QueryView) -> usize {
         .count()
 }
 
-/// Returns the privileges that a view reads with, unless its owner is gone.
-fn owner_rights(record: &QueryViewRecord, scope: &QueryScope) -> Result<Option<Rights>, Error> {
-    let Some(owner) = &record.view.owner else { return Ok(Some(Rights::default())) };
-    let user = catalog::user(scope.sources.view.as_ref(), owner)?;
-    Ok(user
-        .filter(|user| Some(user.salt) == record.owner_salt)
-        .map(|user| catalog::rights(scope.sources.view.as_ref(), owner, &user))
-        .transpose()?)
-}
-
 /// Returns the scope of a view's own query, in which names mean its sources.
-fn inner_scope(
+pub(crate) fn inner_scope(
     view: &QueryView,
     (defined_at, at): (LogIndex, LogIndex),
     (rights, mode): (Rights, SqlMode),

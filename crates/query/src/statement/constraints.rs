@@ -97,7 +97,7 @@ fn columns(table: &DatasetAt, named: &[IndexColumn]) -> Result<Vec<String>, Erro
         let Expr::Identifier(name) = &it.column.expr else {
             return Err(unsupported("a constraint on an expression"));
         };
-        spelled(&table.arrow, name)
+        spelled(&table.shown(&table.arrow), name)
     };
     named.iter().map(column).collect()
 }
@@ -159,7 +159,10 @@ impl Planner {
             return Err(unsupported("a foreign key between a temporary and a permanent table"));
         }
         let spell = |table: &DatasetAt, names: &[Ident]| {
-            names.iter().map(|name| spelled(&table.arrow, name)).collect::<Result<Vec<_>, _>>()
+            names
+                .iter()
+                .map(|name| spelled(&table.shown(&table.arrow), name))
+                .collect::<Result<Vec<_>, _>>()
         };
         let (own, mut columns) =
             (spell(table, &key.columns)?, spell(&other, &key.referred_columns)?);
@@ -223,6 +226,10 @@ fn add_key(
     key: &PrimaryKeyConstraint,
     scope: &QueryScope,
 ) -> Result<Vec<DdlAction>, Error> {
+    if table.schema.is_materialized_view() {
+        let message = format!("materialized view {:?} cannot have a primary key", table.name());
+        return Err(Error::refused("42809", message));
+    }
     if !table.schema.key_columns.is_empty() {
         return Err(Error::refused(
             "42P16",

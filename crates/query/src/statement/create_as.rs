@@ -54,7 +54,7 @@ pub(super) fn columns(
 
 /// Returns the type that stores a computed decimal: with the places of a `numeric` column, as far as
 /// its integer digits leave room for them.
-fn unsized_numeric(precision: u8, scale: i8) -> DataType {
+pub(super) fn unsized_numeric(precision: u8, scale: i8) -> DataType {
     let free = i16::from(DECIMAL128_MAX_PRECISION) - i16::from(precision) + i16::from(scale);
     let own = if DECIMAL128_MAX_PRECISION < precision { scale.min(WIDE_SCALE) } else { scale };
     let places = i8::try_from(free).map_or(NUMERIC_SCALE, |free| free.min(NUMERIC_SCALE));

@@ -36,7 +36,12 @@ impl Planner {
         scope: &QueryScope,
     ) -> Result<Vec<Like>, Error> {
         let resolve = |ddl::Like { position, source, included }| {
-            Ok(Like { position, source: self.dataset(&source.into(), scope)?, included })
+            let DatasetAt { record, schema, at, .. } = self.dataset(&source.into(), scope)?;
+            Ok(Like {
+                position,
+                source: DatasetAt::with_schema(record, schema.shown(), at),
+                included,
+            })
         };
         all.into_iter().rev().map(resolve).collect()
     }

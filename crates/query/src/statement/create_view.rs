@@ -48,6 +48,9 @@ impl Planner {
             ParsedView::Rotate { name } => {
                 Ok(Change::RotateKey { name: self.view_named(&name, scope)? })
             }
+            ParsedView::Materialized(parsed) => {
+                Box::pin(self.materialized_ddl(parsed, scope, memory_bytes)).await
+            }
             ParsedView::Create(view) => {
                 let CreateView { name, replaces, columns, mut query, redactions } = *view;
                 self.rewrite_view_dates(&mut query, scope).await?;

@@ -20,7 +20,7 @@ use alluvium_types::{
 };
 
 use super::create_clauses::check_permanent;
-use super::{Change, NewTable, column, drop, identity, layout};
+use super::{Change, NewTable, column, drop, identity, layout, materialized};
 use crate::plan::Planner;
 
 /// A DDL statement as its steps.
@@ -78,6 +78,19 @@ pub enum DdlAction {
     Stream(String, StreamSettings),
     /// Changes the consumer of a name.
     Consumer(String, alluvium_types::ConsumerChange),
+    /// Defines a materialized view, or changes its interval. The owner is left to the engine.
+    MaterializedView(String, alluvium_types::MaterializedViewChange),
+    /// Refreshes a materialized view.
+    Refresh {
+        /// The view.
+        name: String,
+        /// False for `WITH NO DATA`.
+        has_rows: bool,
+    },
+    /// Changes the settings of a table.
+    Configure(String, Vec<PolicySetting>),
+    /// Sends the client a notice.
+    Notify(String),
     /// Sends the client a warning.
     Warn(String),
     /// Does nothing, because `IF EXISTS` has found no table or view to drop or evolve.
@@ -205,7 +218,7 @@ impl Planner {
             ParsedDdl::Layout { name, if_exists, clause } => {
                 return self.altering(name, if_exists, scope, |table| {
                     check_permanent(table.name())?;
-                    let property = layout::resolve(clause, &table.arrow)?;
+                    let property = layout::resolve(clause, &table.shown(&table.arrow))?;
                     let object = Object::Dataset(table.key());
                     Ok(DdlAction::Define(Definition::SetProperty(object, property)))
                 });
@@ -382,7 +395,7 @@ fn rename(
         ObjectKind::Table if object(&relation, scope).is_err() => {
             sequences::find(&relation, scope)?
         }
-        ObjectKind::Table | ObjectKind::View => None,
+        ObjectKind::Table | ObjectKind::View | ObjectKind::MaterializedView => None,
     };
     if let Some((id, record)) = sequence {
         sequences::check_main(Some(id), scope)?;
@@ -392,6 +405,9 @@ fn rename(
     let (name, object) = object(&relation, scope)?;
     if kind == ObjectKind::View && !matches!(object, Object::View(_)) {
         return Err(invalid(format!("{name:?} is not a view")));
+    }
+    if kind == ObjectKind::MaterializedView && !materialized::is_materialized(&object, scope)? {
+        return Err(materialized::not_materialized(&name));
     }
     Ok(Definition::Rename(object, renamed(&name, to, scope)?))
 }

@@ -28,6 +28,11 @@ pub(super) fn objects(
     let mut found = Vec::new();
     for name in names {
         match object(&relation_of(name)?, scope) {
+            Ok((name, object)) if super::materialized::is_materialized(&object, scope)? => {
+                let message =
+                    format!("{name:?} is a materialized view; use DROP MATERIALIZED VIEW");
+                return Err(Error::refused("42809", message));
+            }
             Ok((name, Object::View(_))) if !options.is_view => {
                 return Err(invalid(format!(
                     "{name:?} is not a table; use DROP VIEW to remove a view"
@@ -82,12 +87,22 @@ pub(super) fn actions(
             }
         }
     }
+    // A materialized view is a table here.
+    let is_table = |name: &DatasetName| {
+        let table = catalog::key_of(scope.sources.view.as_ref(), name, scope.at)?;
+        Ok::<_, Error>(names.contains(name) || table.is_some())
+    };
     let action = |name: DatasetName| {
         Ok(match catalog::view_changed_at(scope.sources.view.as_ref(), &name)? {
             // Another statement may drop it first, with another of its tables.
-            _ if !names.contains(&name) => DdlAction::Define(Definition::DropViewIfExists(name)),
+            Some(_) if !names.contains(&name) => {
+                DdlAction::Define(Definition::DropViewIfExists(name))
+            }
             Some(_) => DdlAction::Define(Definition::DropView(name)),
-            None => DdlAction::DropTable { name: name.to_string(), purges: options.purge },
+            None if is_table(&name)? => {
+                DdlAction::DropTable { name: name.to_string(), purges: options.purge }
+            }
+            None => DdlAction::Define(Definition::DropViewIfExists(name)),
         })
     };
     keys.into_iter().chain(ordered.into_iter().map(action)).collect()

@@ -48,6 +48,7 @@ mod identity;
 pub(crate) mod index;
 mod layout;
 mod maintenance;
+mod materialized;
 mod query_view;
 mod rename_column;
 mod reshape;
@@ -194,7 +195,7 @@ fn column(dataset: &DatasetAt, name: &ObjectName) -> Result<String, Error> {
     let Some([word]) = parts.as_deref() else {
         return Err(unsupported(format!("qualified column name {name}")));
     };
-    spelled(&dataset.arrow, word)
+    spelled(&dataset.shown(&dataset.arrow), word)
 }
 
 /// Spells a column as a schema does.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{DataType, Field, Schema};
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::sql::sqlparser::ast::{
     Expr, Ident, Query, Select, SelectItem, TableFactor, VisitorMut,
 };
@@ -39,9 +39,25 @@ impl Planner {
     pub(super) async fn query_view(
         &self,
         (name, replaces, columns): (String, bool, &[Ident]),
-        mut query: Query,
-        (scope, memory_bytes): (&Arc<QueryScope>, usize),
+        query: Query,
+        within: (&Arc<QueryScope>, usize),
     ) -> Result<Change, Error> {
+        let (view, _) = self.stored_view(&name, columns, query, within.0, within.1).await?;
+        let name =
+            name.parse().map_err(|error: alluvium_types::Error| invalid(error.to_string()))?;
+        let put = DdlAction::Define(Definition::PutQueryView { name, view, replaces });
+        Ok(Change::Define(Ddl { statement: "CREATE VIEW", actions: vec![put] }))
+    }
+
+    /// Returns the definition of a view, and the columns of its result.
+    pub(super) async fn stored_view(
+        &self,
+        name: &str,
+        columns: &[Ident],
+        mut query: Query,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> Result<(QueryView, SchemaRef), Error> {
         if has_parameter(&query) {
             return Err(invalid("a view cannot have parameters"));
         }
@@ -57,7 +73,7 @@ impl Planner {
         if let ControlFlow::Break(error) = query.walk_mut(&mut calls) {
             return Err(error);
         }
-        let (mut sources, is_temporary) = (BTreeMap::new(), schemas::is_temporary(&name));
+        let (mut sources, is_temporary) = (BTreeMap::new(), schemas::is_temporary(name));
         let tables = names.tables().map(|(schema, table)| schemas::stored(schema, table));
         for written in tables.chain(calls.tables) {
             if schemas::is_temporary(&written) && !is_temporary {
@@ -83,11 +99,9 @@ impl Planner {
             source.used = source.columns.iter().filter(|it| used.contains(*it)).cloned().collect();
         }
         let result = with_output_names(lowered.plan.schema().inner());
-        view.columns = described(&lowered.described(&result, scope.mode.dialect), columns)?;
-        let name =
-            name.parse().map_err(|error: alluvium_types::Error| invalid(error.to_string()))?;
-        let put = DdlAction::Define(Definition::PutQueryView { name, view, replaces });
-        Ok(Change::Define(Ddl { statement: "CREATE VIEW", actions: vec![put] }))
+        let result = lowered.described(&result, scope.mode.dialect);
+        view.columns = described(&result, columns)?;
+        Ok((view, result))
     }
 }
 

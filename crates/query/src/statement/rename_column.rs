@@ -32,7 +32,7 @@ pub(super) fn is_read_by_view(
             && it.columns.iter().map(|it| &it.source).chain(filtered).any(|it| it == column)
     });
     let mut sources =
-        catalog::query_views(view)?.into_iter().flat_map(|(_, record)| record.view.sources);
+        catalog::stored_queries(view)?.into_iter().flat_map(|(_, record)| record.view.sources);
     Ok(is_simple || sources.any(|it| it.name == *name && it.used.iter().any(|it| it == column)))
 }
 
@@ -54,7 +54,7 @@ pub(super) fn view_texts(
                 Ok::<_, Error>(if is_meant { exact(to) } else { word.clone() })
             }));
             texts.push((name, rules.stored(&printed(&condition))));
-        } else if let Some(record) = catalog::query_view(view, &name)? {
+        } else if let Some(record) = catalog::stored_query(view, &name)? {
             let mut sources = record.view.sources;
             sources
                 .retain(|it| it.name == table.record.name && it.used.iter().any(|it| it == column));

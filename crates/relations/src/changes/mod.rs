@@ -110,41 +110,48 @@ impl TableFunctionImpl for ChangesFunction {
         if let Some(after) = after {
             source.check_since(after, scope)?;
         }
-        let Source { found, columns } = source;
         // The text of a view stays the same in a restored cluster.
         if let Some(cursor) = cursor.filter(|_| scope.within.is_none())
-            && FeedIdentity::of(&found, scope)?.fault(cursor, LogIndex(0)).is_some()
+            && FeedIdentity::of(&source.found, scope)?.fault(cursor, LogIndex(0)).is_some()
         {
-            let table = found.name().to_owned();
+            let table = source.found.name().to_owned();
             return Err(Error::OtherFeed { table, at: cursor.index }.into());
         }
-        let dataset = match &found {
-            TableOrView::Dataset(dataset) => dataset.clone(),
-            TableOrView::View(view) => view.dataset().clone(),
-        };
-        let extra = [CHANGE_INDEX_COLUMN, CHANGE_COLUMN];
-        let is_taken = |name: &&&str| {
-            dataset.arrow.index_of(name).is_ok() || found.arrow().index_of(name).is_ok()
-        };
-        if let Some(name) = extra.iter().find(is_taken) {
-            return plan_err!("cannot read the changes of a table that has a column {name}");
-        }
-        scope.stats.note_dataset(dataset.key(), dataset.name());
-        scope.stats.note_name(found.name(), dataset.at, scope.at);
-        let table = Arc::new(ChangesTable {
-            schema: schema_of(&dataset),
-            name: found.name().to_owned(),
-            dataset: Arc::new(dataset),
-            after: upto.and(after),
-            scope: Arc::clone(scope),
-        });
-        let table = match found {
-            TableOrView::Dataset(_) => table,
-            TableOrView::View(view) => view.over(table, (&extra, IS_OF_TABLE))?,
-        };
-        let extra = extra.map(str::to_owned).to_vec();
-        with_columns(table, columns.map(|columns| [extra, columns].concat()))
+        changes_of(source, upto.and(after), scope)
     }
+}
+
+/// Returns the changes of a table or view above an index, up to the one at which it was found.
+pub fn changes_of(
+    Source { found, columns }: Source,
+    after: Option<LogIndex>,
+    scope: &Arc<QueryScope>,
+) -> PlanResult<Arc<dyn TableProvider>> {
+    let dataset = match &found {
+        TableOrView::Dataset(dataset) => dataset.clone(),
+        TableOrView::View(view) => view.dataset().clone(),
+    };
+    let extra = [CHANGE_INDEX_COLUMN, CHANGE_COLUMN];
+    let is_taken =
+        |name: &&&str| dataset.arrow.index_of(name).is_ok() || found.arrow().index_of(name).is_ok();
+    if let Some(name) = extra.iter().find(is_taken) {
+        return plan_err!("cannot read the changes of a table that has a column {name}");
+    }
+    scope.stats.note_dataset(dataset.key(), dataset.name());
+    scope.stats.note_name(found.name(), dataset.at, scope.at);
+    let table = Arc::new(ChangesTable {
+        schema: schema_of(&dataset),
+        name: found.name().to_owned(),
+        dataset: Arc::new(dataset),
+        after,
+        scope: Arc::clone(scope),
+    });
+    let table = match found {
+        TableOrView::Dataset(_) => table,
+        TableOrView::View(view) => view.over(table, (&extra, IS_OF_TABLE))?,
+    };
+    let extra = extra.map(str::to_owned).to_vec();
+    with_columns(table, columns.map(|columns| [extra, columns].concat()))
 }
 
 impl ChangesFunction {
@@ -198,7 +205,8 @@ fn schema_of(dataset: &DatasetAt) -> SchemaRef {
         Field::new(CHANGE_INDEX_COLUMN, DataType::UInt64, false),
         Field::new(CHANGE_COLUMN, DataType::Utf8, false),
     ];
-    fields.extend(dataset.arrow.fields().iter().map(|it| Field::clone(it).with_nullable(true)));
+    let shown = dataset.shown(&dataset.arrow);
+    fields.extend(shown.fields().iter().map(|it| Field::clone(it).with_nullable(true)));
     Arc::new(Schema::new(fields))
 }
 
@@ -287,7 +295,7 @@ impl ChangesTable {
         if let Some(rows) = rows {
             return Ok((Before { schema, rows }, None));
         }
-        let table = DatasetTable::new(table.clone(), Arc::clone(&self.scope));
+        let table = DatasetTable::whole(table.clone(), Arc::clone(&self.scope));
         Ok((Before { schema, rows: Vec::new() }, Some(table.scan(state, None, &[], None).await?)))
     }
 }

@@ -97,7 +97,7 @@ impl ChangeScan {
             Arc::new(UInt64Array::from_value(index.0, count)),
             Arc::new(StringArray::from_iter_values(std::iter::repeat_n(kind, count))),
         ];
-        columns.extend(rows.columns().iter().cloned());
+        columns.extend_from_slice(&rows.columns()[..self.dataset.schema.shown_fields().len()]);
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
 }

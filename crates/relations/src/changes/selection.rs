@@ -47,8 +47,10 @@ struct EarlierColumns {
 impl EarlierColumns {
     fn of(changes: &ChangesTable, view: &CompiledView, at: LogIndex) -> PlanResult<Self> {
         let table = table_at(changes.dataset.key(), None, at, &changes.scope)?;
-        let (earlier, later) =
-            (table.map(|it| it.schema.fields).unwrap_or_default(), &changes.dataset.schema.fields);
+        let (earlier, later) = (
+            table.map(|it| it.schema.fields).unwrap_or_default(),
+            changes.dataset.schema.shown_fields(),
+        );
         let own = changes.schema.fields().len() - later.len();
         let mut sources = Vec::from_iter((0..own).map(Some));
         for field in later {

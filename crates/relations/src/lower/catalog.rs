@@ -149,6 +149,21 @@ impl<'a> SessionCatalog<'a> {
         &self.scans[table].provider
     }
 
+    pub fn origin(&self, table: usize) -> &Origin {
+        &self.scans[table].origin
+    }
+
+    /// Returns the number of its tables.
+    pub fn tables(&self) -> usize {
+        self.scans.len()
+    }
+
+    /// Lowers a projection without parameters whose columns are no client's result.
+    pub fn plan(&self, root: &Rel, columns: &Columns) -> PlanResult<LogicalPlan> {
+        let plan = Relations::new(root, (columns, true), self).lower(root)?;
+        date_order::apply_to_plan(plan, self.mode.style.date_order)
+    }
+
     /// Lowers a plan over its tables.
     pub fn lowered(&self, root: &Rel, columns: &Columns, is_view: bool) -> PlanResult<Lowered> {
         let lowered =

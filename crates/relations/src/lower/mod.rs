@@ -38,6 +38,7 @@ mod statements;
 mod usage;
 
 pub use statements::{explain_option, statement};
+pub use usage::columns_read;
 
 /// The plan of a statement, with what the binder has found of it.
 pub struct Lowered {

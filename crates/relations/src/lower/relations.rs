@@ -220,7 +220,9 @@ impl<'a> Relations<'a> {
                 return self.by_keys(Builder::except(copied(0)?, copied(1)?, *is_all)?, keys);
             }
             Op::UnionAll => {
-                return union((0..rel.inputs.len()).map(input).collect::<PlanResult<_>>()?);
+                // Its columns lose the qualifiers of a scan.
+                let all = union((0..rel.inputs.len()).map(input).collect::<PlanResult<_>>()?)?;
+                (Builder::from(all), rel.columns())
             }
             op @ (Op::Aggregate(_) | Op::Window(_)) => return self.unary(op, copied(0)?),
             op => return self.unary(op, input(0)?),

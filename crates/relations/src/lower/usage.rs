@@ -58,3 +58,9 @@ fn add_columns(expr: &Expr, found: &mut Vec<ColumnId>) {
         _ => found.extend(part.as_column()),
     });
 }
+
+/// Returns the columns that the result of a plan depends on.
+#[must_use]
+pub fn columns_read(root: &Rel) -> ColumnSet {
+    Usage::of(root).read
+}

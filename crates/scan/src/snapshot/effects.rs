@@ -1,10 +1,11 @@
-//! What a query can change besides rows: sequences and advisory locks.
+//! What a query can do besides reading rows: use sequences, take advisory locks, and wait for views.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use alluvium_semantics::error::Error;
-use alluvium_types::{AdvisoryKey, LockMode, SequenceId, SequencePosition};
+use alluvium_types::{AdvisoryKey, DatasetKey, LockMode, LogIndex, SequenceId, SequencePosition};
 
 use super::uncommitted::Pending;
 
@@ -67,5 +68,30 @@ impl Counter {
     /// Returns the position.
     pub fn position(&self) -> MutexGuard<'_, SequencePosition> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The index that a query waits for in each materialized view.
+#[derive(Debug)]
+pub struct ViewWaits(Mutex<Option<BTreeMap<DatasetKey, LogIndex>>>);
+
+impl Default for ViewWaits {
+    fn default() -> Self {
+        Self(Mutex::new(Some(BTreeMap::new())))
+    }
+}
+
+impl ViewWaits {
+    /// Adds a wait. Returns `false` if it is too late for that.
+    pub fn add(&self, view: DatasetKey, index: LogIndex) -> bool {
+        let mut waits = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(all) = waits.as_mut() else { return false };
+        all.entry(view).and_modify(|it| *it = index.max(*it)).or_insert(index);
+        true
+    }
+
+    /// Returns them, and refuses more.
+    pub fn close(&self) -> BTreeMap<DatasetKey, LogIndex> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).take().unwrap_or_default()
     }
 }

@@ -116,6 +116,16 @@ impl DatasetAt {
         Ok(catalog::position_column(view.as_ref(), self.key(), &self.schema)?.map(|it| it.0))
     }
 
+    /// Returns its columns, in any types, without the internal ones of a materialized view.
+    pub fn shown(&self, columns: &SchemaRef) -> SchemaRef {
+        match self.schema.is_materialized_view() {
+            true => Arc::new(ArrowSchema::new(
+                columns.fields()[..self.schema.shown_fields().len()].to_vec(),
+            )),
+            false => Arc::clone(columns),
+        }
+    }
+
     /// Returns the dataset's identity.
     pub fn key(&self) -> DatasetKey {
         self.record.dataset

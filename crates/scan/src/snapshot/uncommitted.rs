@@ -22,7 +22,7 @@ use alluvium_types::{
     SchemaVersion, SequenceId,
 };
 
-use super::effects::{Counter, Effects};
+use super::effects::{Counter, Effects, ViewWaits};
 use super::{DatasetAt, SharedView};
 use crate::spill::spool::Spool;
 
@@ -58,6 +58,8 @@ pub struct Pending {
     /// Whether a table has the log index of each row as its last column. Its rows must be committed,
     /// and its scan must have no filter.
     pub shows_row_indexes: bool,
+    /// Without it, `wait_for_view` is refused.
+    pub view_waits: Option<Arc<ViewWaits>>,
 }
 
 /// The columns of an intermediate result: see [`Pending::bind`].
@@ -180,6 +182,11 @@ impl Pending {
     #[must_use]
     pub fn restricted(&self, dataset: DatasetKey, part: Part) -> Self {
         Self { only: Some((Some(dataset), part)), ..self.clone() }
+    }
+
+    /// Returns whether it is [`Self::restricted`] to a part of this table, as no client's query is.
+    pub(crate) fn is_restricted(&self, dataset: DatasetKey) -> bool {
+        matches!(self.only, Some((Some(table), _)) if table == dataset)
     }
 
     /// Returns the part of a table that is scanned, unless all of it is.

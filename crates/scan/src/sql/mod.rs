@@ -26,6 +26,9 @@ pub const TAKING_LOCKS: [&str; 8] = [
     "pg_try_advisory_xact_lock_shared",
 ];
 
+/// The function that waits for a materialized view.
+pub const WAIT_FOR_VIEW: &str = "wait_for_view";
+
 /// A longer text is not parsed before it is admitted, and counts as not streaming.
 pub const STREAMING_TEXT_BYTES_MAX: usize = 4 * 1024;
 /// The aggregates that keep only a value or two.
@@ -168,6 +171,12 @@ impl Statement {
     #[must_use]
     pub fn takes_advisory_lock(&self) -> bool {
         self.calls(&TAKING_LOCKS)
+    }
+
+    /// Returns whether it calls `wait_for_view`.
+    #[must_use]
+    pub fn waits_for_view(&self) -> bool {
+        self.calls(&[WAIT_FOR_VIEW])
     }
 
     /// Returns the highest number of a parameter that has no value.

@@ -37,7 +37,11 @@ impl KeptScan {
     /// Returns `None` for a scan of the past, or one that ranks rows.
     pub fn of(table: &DatasetTable, projection: Vec<usize>) -> PlanResult<Option<Self>> {
         let DatasetTable { dataset, scope, reference, first_rows, .. } = table;
-        if dataset.at != scope.at || table.search.is_some() || table.schema != dataset.arrow {
+        if dataset.at != scope.at
+            || table.search.is_some()
+            || table.schema != dataset.arrow
+            || table.check_populated().is_err()
+        {
             return Ok(None);
         }
         Ok(Some(Self {

@@ -42,6 +42,7 @@ use crate::snapshot::{Contents, DatasetAt};
 pub mod provider;
 
 mod by_key;
+mod by_values;
 mod conditions;
 pub mod index;
 mod kept_scan;
@@ -73,6 +74,8 @@ pub struct DatasetTable {
     first_rows: Vec<FirstRows>,
     /// The table's schema, in which some text columns may be string views.
     schema: SchemaRef,
+    /// Whether it shows the internal columns of a materialized view, which come last.
+    is_whole: bool,
     /// Its number in the query's statistics.
     reference: usize,
     /// The predicate of a scan, for the files that it reads with string views.
@@ -94,6 +97,7 @@ impl DatasetTable {
         let schema = if shows_index { &dataset.arrow_with_index } else { &dataset.arrow };
         let (schema, dataset) = (Arc::clone(schema), Arc::new(dataset));
         Self {
+            is_whole: scope.pending.is_restricted(dataset.key()),
             dataset,
             scope,
             search: None,
@@ -102,6 +106,33 @@ impl DatasetTable {
             reference,
             view_predicate: None,
         }
+    }
+
+    /// As [`Self::new`], for a reader within the engine: it gets all columns and rows that are stored.
+    pub fn whole(dataset: DatasetAt, scope: Arc<QueryScope>) -> Self {
+        Self { is_whole: true, ..Self::new(dataset, scope) }
+    }
+
+    /// Returns whether it is a materialized view as users see it.
+    fn is_materialized_view(&self) -> bool {
+        !self.is_whole && self.dataset.schema.is_materialized_view()
+    }
+
+    /// Refuses to read a materialized view without data.
+    fn check_populated(&self) -> Result<(), Error> {
+        if !self.is_materialized_view() {
+            return Ok(());
+        }
+        let view =
+            catalog::materialized_definition(self.scope.sources.view.as_ref(), self.dataset.key())?;
+        if view.is_none_or(|it| it.populated_at.is_some_and(|since| since <= self.dataset.at)) {
+            return Ok(());
+        }
+        let name = self.dataset.name();
+        let message = format!(
+            "materialized view {name:?} has not been populated; use REFRESH MATERIALIZED VIEW"
+        );
+        Err(Error::refused("55000", message))
     }
 
     pub fn dataset(&self) -> &DatasetAt {
@@ -218,7 +249,7 @@ impl DatasetTable {
 
     /// Returns the columns that tell its rows apart, if there are any.
     pub fn key_columns(&self) -> &[String] {
-        &self.dataset.schema.key_columns
+        if self.is_materialized_view() { &[] } else { &self.dataset.schema.key_columns }
     }
 
     fn contents(&self) -> Result<Contents, Error> {
@@ -384,7 +415,7 @@ impl DatasetTable {
 
 impl TableProvider for DatasetTable {
     fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.schema)
+        if self.is_whole { Arc::clone(&self.schema) } else { self.dataset.shown(&self.schema) }
     }
 
     fn table_type(&self) -> TableType {
@@ -410,7 +441,8 @@ impl DatasetTable {
         filters: &[Expr],
         _limit: Option<usize>,
     ) -> PlanResult<Arc<dyn ExecutionPlan>> {
-        let all = || (0..self.schema.fields().len()).collect();
+        self.check_populated()?;
+        let all = || (0..self.schema().fields().len()).collect();
         let projection = projection.cloned().unwrap_or_else(all);
         let schema = DFSchema::try_from(Arc::clone(&self.dataset.arrow_with_index))?;
         let predicate = conjunction(filters.iter().cloned())

@@ -92,6 +92,7 @@ fn message(it: Erasure) -> v1::Erasure {
         progress: it.progress,
         completed_at_ms: it.completed_at_ms,
         files: it.files.into_iter().map(file).collect(),
+        views: it.views,
         members: it.members,
         backups: it.backups,
         backups_before: it.backups_before.map(|index| index.0),

@@ -33,7 +33,7 @@ pub(crate) struct Erasure {
     keys: u64,
     /// Their keyed BLAKE3 hash.
     keys_hash: String,
-    /// `rewriting`, `deleting`, `redacting`, `purging`, `complete` or `checking`.
+    /// `rewriting`, `rebuilding`, `deleting`, `redacting`, `purging`, `complete` or `checking`.
     state: String,
     /// The members that have not done their part of that state.
     waiting_for: Vec<u64>,
@@ -41,6 +41,8 @@ pub(crate) struct Erasure {
     progress: Option<String>,
     completed_at_ms: Option<u64>,
     files: Vec<ReplacedFile>,
+    /// The materialized views that it has rebuilt.
+    views: Vec<String>,
     /// The members that have confirmed that they no longer have the rows.
     members: Vec<u64>,
     /// The locations whose backups from before the index `backups_before` may have the rows.
@@ -97,6 +99,7 @@ fn respond(call: &Call, status: StatusCode, it: v1::Erasure) -> Response {
         progress: it.progress,
         completed_at_ms: it.completed_at_ms,
         files: it.files.into_iter().map(file).collect(),
+        views: it.views,
         members: it.members,
         backups: it.backups,
         backups_before: it.backups_before,

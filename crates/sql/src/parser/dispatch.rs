@@ -3,16 +3,19 @@
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::cursor::Cursor;
-use super::ddl::{access, catalog, history, index, maintenance, objects, sequence, table, view};
+use super::ddl::{
+    ParsedView, access, catalog, history, index, maintenance, materialized, objects, sequence,
+    table, view,
+};
 use super::error::{Error, unsupported};
 use super::statement::Statement;
 use super::tokens::unterminated;
 use super::{session, standard};
 
 const WRITES: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "MERGE"];
-const DEFINITIONS: [&str; 15] = [
+const DEFINITIONS: [&str; 16] = [
     "CREATE", "ALTER", "DROP", "GRANT", "REVOKE", "TRUNCATE", "COMMENT", "ANALYZE", "VACUUM",
-    "REINDEX", "RESTORE", "UNDROP", "PURGE", "PIN", "UNPIN",
+    "REINDEX", "RESTORE", "UNDROP", "PURGE", "PIN", "UNPIN", "REFRESH",
 ];
 const SESSION: [&str; 23] = [
     "BEGIN",
@@ -52,7 +55,8 @@ const MODIFIERS: [&str; 10] = [
     "CONSTRAINT",
     "UNBOUNDED",
 ];
-const OBJECTS: [&str; 13] = [
+const OBJECTS: [&str; 14] = [
+    "MATERIALIZED",
     "CONSUMER",
     "TABLE",
     "VIEW",
@@ -68,13 +72,12 @@ const OBJECTS: [&str; 13] = [
     "EXTERNAL",
 ];
 /// Objects that cannot be created, altered or dropped, and what to use instead.
-const REFUSED: [(&str, &str); 6] = [
+const REFUSED: [(&str, &str); 5] = [
     ("TRIGGER", "a trigger; follow the table's change feed instead"),
     ("TYPE", "an enum or other user-defined type; use TEXT"),
     ("DOMAIN", "a domain; use its base type"),
     ("PROCEDURE", "a stored procedure"),
     ("FUNCTION", "a user-defined function"),
-    ("MATERIALIZED", "a materialized view; use CREATE TABLE AS"),
 ];
 
 /// The part of the grammar that a statement belongs to.
@@ -150,6 +153,9 @@ pub(super) fn definition(
         ("RESTORE", _) => Some(History(history::restore(words)?)),
         ("UNDROP" | "PURGE", _) => Some(Catalog(catalog::dropped_table(words, verb)?)),
         ("PIN" | "UNPIN", _) => Some(Maintenance(maintenance::pin(words, verb == "PIN")?)),
+        ("REFRESH", _) | ("CREATE" | "DROP", "MATERIALIZED") => {
+            Some(View(ParsedView::Materialized(materialized::read(words, verb)?)))
+        }
         (_, "INDEX") => index::read(words, verb)?.map(Index),
         ("CREATE" | "DROP", "SEQUENCE") => sequence::read(words, verb)?.map(Ddl),
         ("CREATE", "VIEW") => view::create(words)?.map(View),
@@ -168,7 +174,9 @@ pub(super) fn definition(
         }
         ("CREATE", "EXTENSION") => Some(objects::extension(words)?),
         ("ALTER", "SYSTEM") => Some(objects::alter_system(words)?),
-        ("ALTER", "TABLE" | "VIEW" | "SEQUENCE" | "SCHEMA") => objects::alter(words)?,
+        ("ALTER", "TABLE" | "VIEW" | "SEQUENCE" | "SCHEMA" | "MATERIALIZED") => {
+            objects::alter(words)?
+        }
         _ => None,
     };
     parsed.map(|parsed| words.end().map(|()| parsed)).transpose()

@@ -108,7 +108,7 @@ impl Statement {
     pub fn is_transactional(&self) -> bool {
         match self {
             Self::Write(_) | Self::CreateTable(_) | Self::Drop(_) | Self::CreateExtension => true,
-            Self::View(view) => matches!(view, ParsedView::Create(_)),
+            Self::View(view) => !matches!(view, ParsedView::Rotate { .. }),
             Self::Index(index) => {
                 matches!(index, ParsedIndex::Create(_) | ParsedIndex::Drop { .. })
             }

@@ -120,9 +120,9 @@ fn forget_predecessor(draft: &mut Draft<'_>, name: &UserName) -> Result<(), Stop
             draft.put(Table::Trash, Key::dataset(dataset), &record)?;
         }
     }
-    for (view, mut record) in catalog::query_views(draft.view())? {
+    for (view, mut record) in catalog::stored_queries(draft.view())? {
         if record.view.owner.as_ref() == Some(name) && record.owner_salt.take().is_some() {
-            draft.put(Table::QueryView, Key::name(&view), &record)?;
+            super::query_views::update(draft, &view, record)?;
         }
     }
     super::consumers::forget_owner(draft, name)?;

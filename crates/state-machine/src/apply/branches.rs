@@ -32,7 +32,7 @@ pub(super) fn create(draft: &mut Draft<'_>, name: &str) -> Result<Outcome, Stop>
     if BRANCHES_MAX <= catalog::branches(draft.view())?.len() {
         return Err(draft.illegal("a cluster can have at most 256 branches"));
     }
-    for table in catalog::list(draft.view(), LogIndex::MAX)? {
+    for table in cloned_tables(draft)? {
         clone::create(draft, table.dataset, None, &table.name, Some(name))?;
     }
     let (index, created_at_ms, actor) = (draft.index, draft.now_ms, draft.actor.to_owned());
@@ -40,10 +40,21 @@ pub(super) fn create(draft: &mut Draft<'_>, name: &str) -> Result<Outcome, Stop>
     Ok(Outcome::Maintained)
 }
 
+/// Returns the tables that a new branch gets. It evaluates a materialized view as a plain one.
+fn cloned_tables(draft: &Draft<'_>) -> Result<Vec<DatasetRecord>, Stop> {
+    let mut tables = Vec::new();
+    for table in catalog::list(draft.view(), LogIndex::MAX)? {
+        if catalog::materialized_definition(draft.view(), table.dataset)?.is_none() {
+            tables.push(table);
+        }
+    }
+    Ok(tables)
+}
+
 /// Creates a branch, and records its base.
 pub(super) fn start(draft: &mut Draft<'_>, name: &str) -> Result<Outcome, Stop> {
     let outcome = create(draft, name)?;
-    for table in catalog::list(draft.view(), LogIndex::MAX)? {
+    for table in cloned_tables(draft)? {
         let (view, dataset) = (draft.view(), table.dataset);
         let counters = catalog::counters(view, dataset)?;
         let base = BaseRecord {

@@ -28,6 +28,7 @@ pub(super) fn create(
     branch: Option<&str>,
 ) -> Result<Outcome, Stop> {
     let newest = draft.live_dataset(source)?;
+    super::materialized::refuse(draft, &newest, "cannot be cloned; use CREATE TABLE AS")?;
     let dataset = DatasetKey { id: DatasetId::of(name), incarnation: Incarnation(draft.index.0) };
     check_free(draft, branch, name)?;
     if catalog::dataset(draft.view(), dataset, LogIndex::MAX)?.is_some() {

@@ -120,3 +120,15 @@ pub(super) fn forget_owner(draft: &mut Draft<'_>, user: &UserName) -> Result<(),
     }
     Ok(())
 }
+
+/// Has the consumers of a table begin again, with the rows that their tables have at this entry.
+pub(super) fn restart(draft: &mut Draft<'_>, table: DatasetKey) -> Result<(), Stop> {
+    for (name, record) in catalog::consumers(draft.view())? {
+        if record.tables.contains(&table) {
+            let position = ConsumerPosition { index: draft.index, needs_snapshot: true };
+            let record = ConsumerRecord { position, ..record };
+            draft.put(Table::Consumer, Key::consumer(&name), &record)?;
+        }
+    }
+    Ok(())
+}

@@ -84,6 +84,7 @@ fn check_consistent(
     new: &DatasetDefinition,
 ) -> Result<(), Stop> {
     super::streams::check_definition(draft, dataset, new)?;
+    super::materialized::check_definition(draft, dataset, new)?;
     let Err(contradiction) = check_parts(draft, new) else { return Ok(()) };
     let origin = match (stored(before, dataset)?, catalog::clone_of(draft.view(), dataset)?) {
         (None, Some(clone)) => catalog::definition(before, clone.source, clone.at)?,

@@ -50,7 +50,7 @@ pub(super) struct Draft<'a> {
     command: CommandKind,
     /// The reserved datasets that this entry registers.
     pub(super) reserved: Vec<DatasetKey>,
-    /// What its steps may still do to stream tables.
+    /// What its steps may still do to stream tables and materialized views.
     pub(super) permits: Vec<(DatasetKey, Permit)>,
 }
 

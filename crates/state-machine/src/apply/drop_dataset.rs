@@ -86,6 +86,7 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
         }
     }
     super::streams::release(draft, dataset)?;
+    super::materialized::release(draft, dataset)?;
     super::properties::put(draft, &Object::Dataset(dataset), &Properties::default())?;
     if let Some(clone) = catalog::clone_of(draft.view(), dataset)? {
         draft.delete(Table::Family, Key::family(clone.root, dataset));

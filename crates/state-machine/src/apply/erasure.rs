@@ -11,10 +11,11 @@ use alluvium_types::{
 use bytes::Bytes;
 
 use super::draft::{Draft, Stop};
-use super::{attest, history, seal, tombstone, upload, upsert};
-use crate::catalog::{ErasedKeys, ErasureScope, SchemaHistory};
+use super::{attest, history, materialized, seal, tombstone, upload, upsert};
+use crate::catalog::{ErasedKeys, ErasureScope, MaterializedView, SchemaHistory};
 use crate::record::{
     DatasetRecord, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage, FileState,
+    RebuiltView,
 };
 use crate::{Key, Table, catalog};
 
@@ -110,6 +111,7 @@ fn begin(
     body: &Bytes,
 ) -> Result<Outcome, Stop> {
     let (id, named) = (draft.index, draft.stored_dataset(dataset)?);
+    materialized::refuse(draft, &named, "is erased through its sources")?;
     tombstone::check_keyed(draft, &named)?;
     let keys = upload::parse_keys(draft, body.clone())?;
     let (keys_max, fault) = match coverage {
@@ -311,9 +313,18 @@ fn advance(
 ) -> Result<(), Stop> {
     let mut record = found(draft, id, |it| it.stage_since == stage)?;
     let tables = catalog::families(draft.view(), &record.roots)?;
+    let keys = tables.iter().map(|it| it.dataset);
     let next = match record.stage {
         ErasureStage::Rewriting => {
             tables.iter().try_for_each(|table| check_scanned(draft, table.dataset, id, seen))?;
+            let views = catalog::materialized_over(draft.view(), keys)?;
+            let next =
+                if views.is_empty() { ErasureStage::Deleting } else { ErasureStage::Rebuilding };
+            views.into_iter().try_for_each(|view| materialized::rebuild(draft, view))?;
+            next
+        }
+        ErasureStage::Rebuilding => {
+            note_rebuilt(draft, id, catalog::materialized_over(draft.view(), keys)?)?;
             ErasureStage::Deleting
         }
         ErasureStage::Deleting => ErasureStage::Redacting { next: None },
@@ -329,6 +340,27 @@ fn advance(
         ErasureStage::Complete => return Err(wrong_stage(id)),
     };
     enter(draft, id, record, next)
+}
+
+/// Refuses to go on while a materialized view has rows or history from before its rebuild.
+fn note_rebuilt(
+    draft: &mut Draft<'_>,
+    id: LogIndex,
+    views: Vec<MaterializedView>,
+) -> Result<(), Stop> {
+    if views.iter().any(|it| it.progress.rebuild.is_some()) {
+        return Err(wrong_stage(id));
+    }
+    let rebuilt = views.into_iter().map(|MaterializedView { table, .. }| RebuiltView {
+        table: table.dataset,
+        name: table.name,
+        floor: table.floor,
+    });
+    draft.put(
+        Table::ErasurePart,
+        Key::erasure_part(id, ErasurePart::Views),
+        &Vec::from_iter(rebuilt),
+    )
 }
 
 /// Refuses to go on while a table has earlier rows outside the files that the leader saw at `seen`.

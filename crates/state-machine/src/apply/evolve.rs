@@ -46,7 +46,11 @@ pub(super) fn replace_schema(
     next_field: u32,
 ) -> Result<SchemaVersion, Stop> {
     let (dataset, version) = (record.dataset, record.schema_version);
-    let before = catalog::schema(draft.view(), dataset, version, LogIndex::MAX)?.fields;
+    let before = catalog::schema(draft.view(), dataset, version, LogIndex::MAX)?;
+    if before != *schema {
+        super::materialized::refuse(draft, &record, "gets its columns from its query")?;
+    }
+    let before = before.fields;
     schema.validate().map_err(|error| draft.illegal_value(&error))?;
     if catalog::lance(draft.view(), dataset)?.is_some() {
         schema.check_lance()?;

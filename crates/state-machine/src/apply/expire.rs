@@ -51,6 +51,14 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Expire) -> Result<Outcome, 
             "consumer \"{consumer}\" needs table \"{table}\" at index {index}; advance or drop the consumer, or expire only up to that index"
         )));
     }
+    if let Some((view, index)) = catalog::holding_view(draft.view(), &record, draft.now_ms)?
+        && index < floor
+    {
+        let table = &record.name;
+        return Err(draft.illegal(&format!(
+            "materialized view \"{view}\" needs table \"{table}\" at index {index}; refresh the view, or expire only up to that index"
+        )));
+    }
     if let Some((branch, index)) = merge_base(draft, key)?
         && index < floor
     {
@@ -60,6 +68,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Expire) -> Result<Outcome, 
         )));
     }
     if !record.dropped {
+        super::materialized::catch_up(draft, key)?;
         let mut counters = catalog::counters(draft.view(), key)?;
         counters.changed_at = draft.index;
         draft.put_small(Table::Counters, Key::dataset(key), &counters);

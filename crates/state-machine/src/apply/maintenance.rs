@@ -148,7 +148,10 @@ fn enforce_retention(
         let held = catalog::holding_tag(draft.view(), &table)?.map_or(due, |(_, index)| index);
         let base = expire::merge_base(draft, dataset)?.map_or(due, |(_, index)| index);
         let followed = catalog::holding_consumer(draft.view(), &table, now_ms)?;
-        let floor = due.min(held).min(base).min(followed.map_or(due, |it| it.1)).max(table.floor);
+        let read = catalog::holding_view(draft.view(), &table, now_ms)?.map_or(due, |it| it.1);
+        let floor = due.min(held).min(base).min(followed.map_or(due, |it| it.1)).min(read);
+        let floor = floor.max(table.floor);
+        super::materialized::catch_up(draft, dataset)?;
         let (versions_pruned, more) = expire::move_floor(draft, table, floor)?;
         // A mark stays due until all below it is pruned.
         record.marks.retain(|(_, index)| due < *index || (more && due == *index));

@@ -117,6 +117,9 @@ fn apply_step(draft: &mut Draft<'_>, branch: Option<&str>, step: &Step) -> Resul
         Step::Reshape(command) => super::reshape::put_schema(draft, command),
         Step::Stream(dataset, change) => super::streams::define(draft, *dataset, change),
         Step::Consumer(name, change) => super::consumers::apply(draft, name, change),
+        Step::MaterializedView(dataset, change) => {
+            super::materialized::apply(draft, *dataset, change)
+        }
         Step::Evolve(command) => evolve::put_schema(draft, command).map(drop),
         Step::Catalog(CatalogChange::Clone { source, at: None, name, branch: None }) => {
             clone::preview(draft, *source, name)

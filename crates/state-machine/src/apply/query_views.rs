@@ -8,7 +8,7 @@ use alluvium_types::limits::{VIEWS_DEPTH_MAX, VIEWS_MAX};
 use alluvium_types::{DatasetName, Field, LogIndex, QueryView, Rejection, Schema};
 
 use super::draft::{Draft, Stop};
-use super::views;
+use super::{materialized, views};
 use crate::record::QueryViewRecord;
 use crate::{Key, Table, catalog};
 
@@ -28,14 +28,7 @@ pub(super) fn put(
     }
     let schema = Schema { fields: view.columns.clone(), key_columns: Vec::new() };
     schema.validate().map_err(|error| draft.illegal_value(&error))?;
-    for source in &view.sources {
-        let fields = columns_of(draft, &source.name)?.unwrap_or_default();
-        let has = |column: &String| fields.iter().any(|field| field.name == *column);
-        if fields.is_empty() || !source.used.iter().all(has) {
-            return Err(Rejection::BaseChanged { base: source.name.clone() }.into());
-        }
-    }
-    check_acyclic(draft, name, &Vec::from_iter(view.sources.iter().map(|source| &source.name)))?;
+    check_sources(draft, name, view)?;
     // A view with redactions or a row filter can stand only on another of its kind.
     let simple = views::over(draft, name)?.into_iter().map(|(view, _)| view);
     views::needed(format!("\"{name}\" as it is"), simple.collect())?;
@@ -43,6 +36,28 @@ pub(super) fn put(
     if catalog::view_named(draft.view(), name)?.is_some() {
         draft.delete(Table::View, Key::name(name));
     }
+    let record = record_of(draft, view)?;
+    draft.put(Table::QueryView, Key::name(name), &record)?;
+    if is_view { materialized::follow_replacement(draft, name) } else { Ok(()) }
+}
+
+/// Refuses a query whose sources lack a column that it uses, or read the view itself.
+pub(super) fn check_sources(
+    draft: &Draft<'_>,
+    name: &DatasetName,
+    view: &QueryView,
+) -> Result<(), Stop> {
+    for source in &view.sources {
+        let fields = columns_of(draft, &source.name)?.unwrap_or_default();
+        let has = |column: &String| fields.iter().any(|field| field.name == *column);
+        if fields.is_empty() || !source.used.iter().all(has) {
+            return Err(Rejection::BaseChanged { base: source.name.clone() }.into());
+        }
+    }
+    check_acyclic(draft, name, &Vec::from_iter(view.sources.iter().map(|source| &source.name)))
+}
+
+pub(super) fn record_of(draft: &Draft<'_>, view: &QueryView) -> Result<QueryViewRecord, Stop> {
     let owner_salt = match &view.owner {
         Some(owner) => {
             let missing = || Rejection::UserNotFound { name: owner.clone() };
@@ -50,8 +65,23 @@ pub(super) fn put(
         }
         None => None,
     };
-    let record = QueryViewRecord { view: view.clone(), owner_salt, changed_at: draft.index };
-    draft.put(Table::QueryView, Key::name(name), &record)
+    Ok(QueryViewRecord { view: view.clone(), owner_salt, changed_at: draft.index })
+}
+
+/// Replaces a [`catalog::stored_query`].
+pub(super) fn update(
+    draft: &mut Draft<'_>,
+    name: &DatasetName,
+    record: QueryViewRecord,
+) -> Result<(), Stop> {
+    let table = draft.find(None, name)?.map(|it| it.dataset);
+    match table.map(|it| catalog::materialized_view(draft.view(), it)).transpose()?.flatten() {
+        Some(mut view) => {
+            view.definition.query = record;
+            materialized::put(draft, &view)
+        }
+        None => draft.put(Table::QueryView, Key::name(name), &record),
+    }
 }
 
 /// Prepares the replacement of a view of either kind, if there is one, by one with these columns.
@@ -92,7 +122,7 @@ pub(super) fn check_columns(
             old.id == new.id && old.data_type.to_string() == new.data_type.to_string()
         })
     };
-    for (view, record) in catalog::query_views(draft.view())? {
+    for (view, record) in catalog::stored_queries(draft.view())? {
         let sources = record.view.sources.iter().filter(|source| source.name == *name);
         if let Some(column) = sources.flat_map(|source| &source.used).find(|it| !is_kept(it)) {
             return views::needed(format!("column {column:?}"), vec![view]);
@@ -113,11 +143,13 @@ pub(super) fn check_acyclic(
             return Err(draft.illegal("a view cannot be over itself"));
         }
         for source in std::mem::take(&mut level) {
-            if catalog::key_of(draft.view(), &source, LogIndex::MAX)?.is_some() {
+            if let Some(table) = catalog::key_of(draft.view(), &source, LogIndex::MAX)?
+                && catalog::materialized_definition(draft.view(), table)?.is_none()
+            {
                 continue;
             }
             level.extend(catalog::view_named(draft.view(), &source)?.map(|it| it.definition.base));
-            let below = catalog::query_view(draft.view(), &source)?;
+            let below = catalog::stored_query(draft.view(), &source)?;
             level.extend(below.into_iter().flat_map(|it| it.view.sources).map(|it| it.name));
         }
     }

@@ -66,10 +66,10 @@ fn redirect_views(draft: &mut Draft<'_>, from: &DatasetName, to: &DatasetName) -
         if let Some(mut record) = catalog::view_named(draft.view(), &name)? {
             record.definition.base = to.clone();
             draft.put(Table::View, Key::name(&name), &record)?;
-        } else if let Some(mut record) = catalog::query_view(draft.view(), &name)? {
+        } else if let Some(mut record) = catalog::stored_query(draft.view(), &name)? {
             let sources = record.view.sources.iter_mut();
             sources.filter(|source| source.name == *from).for_each(|it| it.name = to.clone());
-            draft.put(Table::QueryView, Key::name(&name), &record)?;
+            super::query_views::update(draft, &name, record)?;
         }
     }
     Ok(())

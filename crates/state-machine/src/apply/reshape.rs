@@ -11,7 +11,7 @@ use alluvium_types::{
 use super::branches::InViews;
 use super::draft::{Draft, Stop};
 use super::register::number_fields;
-use super::{evolve, indexes, properties, seal, truncate, views};
+use super::{evolve, indexes, properties, query_views, seal, truncate, views};
 use crate::record::{DatasetRecord, QueryViewRecord, ViewRecord};
 use crate::{Key, OnBranch, Table, catalog};
 
@@ -158,7 +158,7 @@ fn rename(
                 draft.put(Table::View, Key::name(&name), &ViewRecord { changed_at, ..record })?;
             }
         } else if let (Some(mut record), Some(text)) =
-            (catalog::query_view(draft.view(), &name)?, text)
+            (catalog::stored_query(draft.view(), &name)?, text)
         {
             for source in record.view.sources.iter_mut().filter(|it| it.name == table.name) {
                 source.columns.retain(|other| other != to);
@@ -166,13 +166,13 @@ fn rename(
             }
             record.view.query.clone_from(text);
             // It names the column in neither version while the schema changes.
-            draft.delete(Table::QueryView, Key::name(&name));
+            let mut interim = record.clone();
+            interim.view.sources.clear();
+            query_views::update(draft, &name, interim)?;
             others.push((name, QueryViewRecord { changed_at, ..record }));
         }
     }
     let changes = vec![SchemaChange::Rename { column: column.clone(), to: to.clone() }];
     evolve::put_schema(draft, &Evolve { dataset: table.dataset, changes })?;
-    others
-        .iter()
-        .try_for_each(|(name, record)| draft.put(Table::QueryView, Key::name(name), record))
+    others.into_iter().try_for_each(|(name, record)| query_views::update(draft, &name, record))
 }

@@ -17,7 +17,7 @@ use crate::record::{DatasetRecord, StreamHead, StreamMode, StreamRules, StreamTa
 use crate::view::ScanRange;
 use crate::{Key, Table};
 
-/// What an earlier step has allowed the entry to do to a stream table.
+/// What an earlier step has allowed the entry to do to a table that refuses other changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Permit {
     /// Remove the rows that it had as an ordinary table.
@@ -26,6 +26,8 @@ pub(super) enum Permit {
     Events(u64),
     /// Remove rows, and copy others.
     Expiry,
+    /// Change the rows of a materialized view.
+    Refresh,
 }
 
 pub(super) fn apply(
@@ -208,8 +210,12 @@ fn runs_of(
     Ok(runs)
 }
 
-/// Refuses a change of a stream table's rows other than an append.
+/// Refuses a change of a stream table's rows other than an append, and of a materialized view's
+/// other than a refresh.
 pub(super) fn check_mutable(draft: &Draft<'_>, table: &DatasetRecord) -> Result<(), Stop> {
+    if !draft.permits.contains(&(table.dataset, Permit::Refresh)) {
+        super::materialized::refuse(draft, table, DefinitionFault::ONLY_REFRESHED)?;
+    }
     let name = || table.name.to_string();
     let fault = match catalog::stream_table(draft.view(), table.dataset)?.map(|it| it.mode) {
         None | Some(StreamMode::Off) => return Ok(()),

@@ -16,6 +16,7 @@ mod keyed;
 mod lance;
 mod loads;
 mod maintenance;
+mod materialized;
 mod museum;
 mod probes;
 mod references;

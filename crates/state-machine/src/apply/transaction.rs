@@ -16,8 +16,8 @@ use crate::catalog;
 use super::draft::{Draft, Stop};
 use super::upload::{self, UploadKind};
 use super::{
-    append, catalog_change, connector, define, drop_dataset, evolve, indexes, lineage, register,
-    reservation, tombstone, truncate, upsert,
+    append, catalog_change, connector, define, drop_dataset, evolve, indexes, lineage,
+    materialized, register, reservation, tombstone, truncate, upsert,
 };
 
 /// The rows and keys of a transaction are in uploads.
@@ -80,6 +80,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
             Step::LockRows(locks) => super::locks::rows(draft, locks),
             Step::Stream(dataset, change) => super::streams::apply(draft, *dataset, change),
             Step::Consumer(name, change) => super::consumers::apply(draft, name, change),
+            Step::MaterializedView(dataset, change) => materialized::apply(draft, *dataset, change),
             Step::Report(_) | Step::Request(_) => Ok(()),
         }?;
     }
@@ -147,6 +148,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         | Step::Follow(_)
         | Step::LockRows(_)
         | Step::Consumer(..)
+        | Step::MaterializedView(..)
         | Step::Report(_)
         | Step::Request(_)
         | Step::NotErased { .. }

@@ -15,7 +15,10 @@ pub(super) fn trash(
     dataset: DatasetKey,
     grace_ms: u64,
 ) -> Result<Outcome, Stop> {
-    if catalog::branch_of(draft.view(), dataset)?.is_some() {
+    // No erasure would reach the rows of a materialized view in the trash.
+    if catalog::branch_of(draft.view(), dataset)?.is_some()
+        || catalog::materialized_definition(draft.view(), dataset)?.is_some()
+    {
         return drop_dataset::apply(draft, &Drop { dataset });
     }
     let (table, key) = (drop_dataset::droppable(draft, dataset)?, Key::dataset(dataset));

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_types::limits::{MASK_CHARS_MAX, VIEWS_DEPTH_MAX, VIEWS_MAX};
 use alluvium_types::{
-    DataType, DatasetName, DropView, Field, FieldId, Footing, LogIndex, Object, Outcome, PutView,
-    PutViewOver, Redaction, Rejection, Schema, ViewColumn, ViewDefinition,
+    DataType, DatasetName, DefinitionFault, DropView, Field, FieldId, Footing, LogIndex, Object,
+    Outcome, PutView, PutViewOver, Redaction, Rejection, Schema, ViewColumn, ViewDefinition,
 };
 
 use crate::record::{Properties, ViewRecord};
@@ -50,6 +50,9 @@ pub(super) fn put(draft: &mut Draft<'_>, command: &PutView) -> Result<Outcome, S
     let (definition, changed_at) = (definition.clone(), draft.index);
     let record = ViewRecord { definition, hash_key: *hash_key, changed_at };
     draft.put(Table::View, Key::name(name), &record)?;
+    if replaced {
+        super::materialized::follow_replacement(draft, name)?;
+    }
     Ok(Outcome::ViewPut { replaced })
 }
 
@@ -101,7 +104,15 @@ pub(super) fn check_free(draft: &Draft<'_>, name: &DatasetName) -> Result<(), St
 
 /// Refuses to end what a view is over.
 pub(super) fn check_unneeded(draft: &Draft<'_>, name: &DatasetName) -> Result<(), Stop> {
-    needed(format!("\"{name}\""), catalog::dependents(draft.view(), name)?)
+    let dependents = catalog::dependents(draft.view(), name)?;
+    // Released programs know the other error, but have no materialized views.
+    for involved in dependents.first().map(|_| name).into_iter().chain(&dependents) {
+        if catalog::named_on_main(draft.view(), involved)?.is_some() {
+            let (name, view) = (format!("\"{name}\""), format!("view \"{}\"", dependents[0]));
+            return Err(Rejection::Definition(DefinitionFault::Depended(name, view)).into());
+        }
+    }
+    needed(format!("\"{name}\""), dependents)
 }
 
 /// Refuses columns of a dataset or view that leave a view over it without what it shows, or with another column under its name.
@@ -235,7 +246,7 @@ pub(super) fn fields_of(draft: &Draft<'_>, name: &DatasetName) -> Result<Option<
     if let Some(record) = catalog::find(draft.view(), name, LogIndex::MAX)? {
         let version = record.schema_version;
         let schema = catalog::schema(draft.view(), record.dataset, version, LogIndex::MAX)?;
-        return Ok(Some(schema.fields));
+        return Ok(Some(schema.shown().fields));
     }
     let Some(record) = catalog::view_named(draft.view(), name)? else { return Ok(None) };
     // Only a preview, which reads tables at its snapshot, can miss the base or one of its columns.

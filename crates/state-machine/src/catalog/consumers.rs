@@ -60,7 +60,7 @@ pub fn consumer_lag(
 
 /// Returns the log time of the first recorded change above an index. Times are the keys, so it
 /// bisects them.
-fn first_change_after(
+pub(super) fn first_change_after(
     view: &dyn View,
     table: DatasetKey,
     after: LogIndex,
@@ -93,11 +93,22 @@ pub fn holding_consumer(
             continue;
         }
         let oldest_ms = now_ms.saturating_sub(consumer.hold_ms);
-        let released = match first_change_after(view, dataset, after)? {
-            Some(time_ms) if time_ms <= oldest_ms => index_at_time(view, dataset, oldest_ms)?,
-            Some(_) | None => None,
-        };
-        holds.push((name, released.unwrap_or(after)));
+        holds.push((name, held_index(view, dataset, after, oldest_ms)?));
     }
     Ok(holds.into_iter().min_by_key(|it| it.1))
+}
+
+/// Returns the index at which a reader of the changes above `after` holds the floor of a table, if it
+/// holds none that were made by `oldest_ms`.
+pub(super) fn held_index(
+    view: &dyn View,
+    table: DatasetKey,
+    after: LogIndex,
+    oldest_ms: u64,
+) -> Result<LogIndex, ViewError> {
+    let released = match first_change_after(view, table, after)? {
+        Some(time_ms) if time_ms <= oldest_ms => index_at_time(view, table, oldest_ms)?,
+        Some(_) | None => None,
+    };
+    Ok(released.unwrap_or(after))
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use alluvium_types::{DatasetKey, DatasetName, Dialect, LogIndex, Object};
 
-use super::{by_name, view_named, views};
+use super::materialized::named_on_main;
+use super::{by_name, key_of, materialized_views, view_named, views};
 use crate::record::{BranchNamespace, Layout, Properties, PropertiesRecord, QueryViewRecord};
 use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
@@ -69,7 +70,7 @@ pub(super) fn branch_namespaces(
     view.scan_prefix(table, &prefix, LogIndex::MAX)?.into_iter().map(decode).collect()
 }
 
-/// Returns a view over a query.
+/// Returns a view over a query. On a branch, a materialized view of the main branch is one.
 ///
 /// # Errors
 /// A local fault.
@@ -77,7 +78,36 @@ pub fn query_view(
     view: &dyn View,
     name: &DatasetName,
 ) -> Result<Option<QueryViewRecord>, ViewError> {
-    record_at(view, Table::QueryView, &Key::name(name), LogIndex::MAX)
+    match view.branch().is_some() && key_of(view, name, LogIndex::MAX)?.is_none() {
+        true => stored_query(view, name),
+        false => record_at(view, Table::QueryView, &Key::name(name), LogIndex::MAX),
+    }
+}
+
+/// Returns the query of a view over one, materialized or not.
+///
+/// # Errors
+/// A local fault.
+pub fn stored_query(
+    view: &dyn View,
+    name: &DatasetName,
+) -> Result<Option<QueryViewRecord>, ViewError> {
+    match record_at(view, Table::QueryView, &Key::name(name), LogIndex::MAX)? {
+        None => Ok(named_on_main(view, name)?.map(|it| it.query)),
+        plain => Ok(plain),
+    }
+}
+
+/// Returns all [`stored_query`]s.
+///
+/// # Errors
+/// A local fault.
+pub fn stored_queries(view: &dyn View) -> Result<Vec<(DatasetName, QueryViewRecord)>, ViewError> {
+    let mut all = by_name(view, Table::QueryView)?;
+    all.extend(
+        materialized_views(view)?.into_iter().map(|it| (it.table.name, it.definition.query)),
+    );
+    Ok(all)
 }
 
 /// Returns all views over queries, by name.
@@ -85,7 +115,14 @@ pub fn query_view(
 /// # Errors
 /// A local fault.
 pub fn query_views(view: &dyn View) -> Result<Vec<(DatasetName, QueryViewRecord)>, ViewError> {
-    by_name(view, Table::QueryView)
+    if view.branch().is_none() {
+        return by_name(view, Table::QueryView);
+    }
+    let mut all = BTreeMap::new();
+    for (name, _) in stored_queries(view)? {
+        all.extend(query_view(view, &name)?.map(|record| (name, record)));
+    }
+    Ok(all.into_iter().collect())
 }
 
 /// Returns the index that defined a view of either kind, if there is one.
@@ -108,12 +145,12 @@ pub fn view_names(view: &dyn View) -> Result<Vec<DatasetName>, ViewError> {
     Ok(simple.chain(query_views(view)?.into_iter().map(|(name, _)| name)).collect())
 }
 
-/// Returns the views of both kinds that read a table or view directly.
+/// Returns the views of all kinds that read a table or view directly.
 ///
 /// # Errors
 /// A local fault.
 pub fn dependents(view: &dyn View, name: &DatasetName) -> Result<Vec<DatasetName>, ViewError> {
-    let (mut simple, mut others) = (views(view)?, query_views(view)?);
+    let (mut simple, mut others) = (views(view)?, stored_queries(view)?);
     simple.retain(|(_, record)| record.definition.base == *name);
     others.retain(|(_, record)| record.view.sources.iter().any(|source| source.name == *name));
     Ok(simple.into_iter().map(|it| it.0).chain(others.into_iter().map(|it| it.0)).collect())

@@ -103,7 +103,7 @@ pub(crate) fn dependent_uses(
     view: &dyn View,
     name: &DatasetName,
 ) -> Result<Vec<(DatasetName, ColumnUses)>, ViewError> {
-    Ok(uses_among(name, (&catalog::views(view)?, &catalog::query_views(view)?)))
+    Ok(uses_among(name, (&catalog::views(view)?, &catalog::stored_queries(view)?)))
 }
 
 type AllViews<'a> = (&'a [(DatasetName, ViewRecord)], &'a [(DatasetName, QueryViewRecord)]);

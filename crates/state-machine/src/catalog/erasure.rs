@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use alluvium_types::{DatasetKey, KeyBlock, LogIndex};
 
 use super::{by_name, clone_of, dataset, is_purged, relatives};
-use crate::record::{DatasetRecord, ErasedFile, ErasurePart, ErasureRecord, ErasureStage};
+use crate::record::{
+    DatasetRecord, ErasedFile, ErasurePart, ErasureRecord, ErasureStage, RebuiltView,
+};
 use crate::view::{ScanRange, View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
@@ -159,4 +161,13 @@ pub fn unpruned(view: &dyn View) -> Result<Vec<DatasetRecord>, ViewError> {
 /// A local fault.
 pub fn backup_locations(view: &dyn View) -> Result<Vec<(String, LogIndex)>, ViewError> {
     by_name(view, Table::BackupLocation)
+}
+
+/// Returns the materialized views that an erasure has rebuilt.
+///
+/// # Errors
+/// A local fault.
+pub fn rebuilt_views(view: &dyn View, id: LogIndex) -> Result<Vec<RebuiltView>, ViewError> {
+    let key = Key::erasure_part(id, ErasurePart::Views);
+    Ok(record_at(view, Table::ErasurePart, &key, LogIndex::MAX)?.unwrap_or_default())
 }

@@ -3,7 +3,7 @@
 use alluvium_types::{DatasetKey, DatasetName, Incarnation, LogIndex, SchemaVersion, UserName};
 
 use super::names::name_key;
-use super::{branch, clone_of, dataset, key_of, names, query_views, trash};
+use super::{branch, clone_of, dataset, key_of, names, stored_queries, trash};
 use crate::record::{DatasetRecord, NameRecord};
 use crate::view::{View, ViewError, decode_record};
 use crate::{Key, OnBranch, Table};
@@ -130,7 +130,7 @@ pub fn counterpart(view: &dyn View, on_main: DatasetKey) -> Result<Option<Datase
 /// A local fault.
 pub fn mentions_user(view: &dyn View, name: &UserName) -> Result<bool, ViewError> {
     let mut grants = trash(view)?.into_iter().flat_map(|(_, record)| record.grants);
-    let mut owned = query_views(view)?.into_iter().filter(|(_, it)| it.owner_salt.is_some());
+    let mut owned = stored_queries(view)?.into_iter().filter(|(_, it)| it.owner_salt.is_some());
     Ok(grants.any(|(user, ..)| user == *name)
         || owned.any(|(_, record)| record.view.owner.as_ref() == Some(name)))
 }

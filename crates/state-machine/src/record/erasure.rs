@@ -31,7 +31,7 @@ pub struct ErasureRecord {
     pub completion: Option<ErasureCompletion>,
 }
 
-/// The stages of an erasure, in order.
+/// The stages of an erasure, in order, except that `Rebuilding` follows `Rewriting`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum ErasureStage {
     /// The leader has the files that hold the rows replaced.
@@ -49,6 +49,8 @@ pub enum ErasureStage {
     Complete,
     /// Each member checks the result again.
     Checking,
+    /// The materialized views over its tables are rebuilt. Without any, it is skipped.
+    Rebuilding,
 }
 
 /// The end of an erasure.
@@ -79,6 +81,19 @@ pub enum ErasurePart {
     HashedTargets = 4,
     /// The descriptions of the places that it could not reach.
     Unreached = 6,
+    /// Its [`RebuiltView`]s.
+    Views = 7,
+}
+
+/// A materialized view that an erasure has rebuilt.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct RebuiltView {
+    /// Its table.
+    pub table: DatasetKey,
+    /// Its name at that time.
+    pub name: DatasetName,
+    /// Its retention floor afterwards.
+    pub floor: LogIndex,
 }
 
 /// An object that has erased rows.
@@ -112,6 +127,7 @@ impl ErasureStage {
     pub fn name(self) -> &'static str {
         match self {
             Self::Rewriting => "rewriting",
+            Self::Rebuilding => "rebuilding",
             Self::Deleting => "deleting",
             Self::Redacting { .. } => "redacting",
             Self::Purging => "purging",

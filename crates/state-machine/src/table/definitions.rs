@@ -19,7 +19,7 @@ impl Table {
                 | Self::Connector | Self::Follow | Self::Trial | Self::Tuning
                 | Self::Sequence | Self::AdvisoryLock | Self::RowLock
                 | Self::StreamCounters | Self::StreamHead | Self::FirstPosition
-                | Self::RetiredHeads | Self::Consumer
+                | Self::RetiredHeads | Self::Consumer | Self::ViewProgress
         )
     }
 }

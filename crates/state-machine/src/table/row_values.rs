@@ -13,7 +13,7 @@ pub enum RowValues {
     StagedKeys,
     /// The keys that an erasure is looking for.
     ErasureKeys,
-    /// The error with which a connector has paused. It can quote a value.
+    /// The error with which a connector has paused, or a refresh has failed. It can quote a value.
     PauseReasons,
     /// Hashes of keys, with which a guess can be tested.
     KeyHashes,
@@ -31,13 +31,14 @@ impl Table {
             Self::File => Some(RowValues::FileStatistics),
             Self::Upload | Self::UploadKeys => Some(RowValues::StagedKeys),
             Self::ErasurePart => Some(RowValues::ErasureKeys),
-            Self::Connector => Some(RowValues::PauseReasons),
+            Self::Connector | Self::ViewProgress => Some(RowValues::PauseReasons),
             // Apply decodes no rows, so a stored response quotes none.
             Self::Erasure | Self::RecentWrite | Self::RowLock | Self::UploadPart
             | Self::SessionResult | Self::ResultPage | Self::StreamHead => Some(RowValues::KeyHashes),
             Self::View | Self::QueryView | Self::Properties | Self::Constraints | Self::Lineage
             | Self::Namespace | Self::BranchNamespace | Self::BranchBase | Self::Profile
-            | Self::ProfileOptions | Self::FormerDefinition => Some(RowValues::UserText),
+            | Self::ProfileOptions | Self::FormerDefinition
+            | Self::MaterializedView => Some(RowValues::UserText),
             Self::Clock | Self::Session | Self::SessionByActivity | Self::SessionCount
             | Self::SessionOwner | Self::Name | Self::Dataset | Self::Schema | Self::Counters
             | Self::Delta | Self::Planned | Self::Sweep | Self::User | Self::UserExtension

@@ -3,7 +3,7 @@
 use alluvium_types::codec::{HISTORY_FORMAT, IDENTITY_FORMAT};
 use alluvium_types::{
     Command, DatasetKey, Definition, HoldKind, LogIndex, Maintenance, Object, PlanFile,
-    PolicySetting, Property, SchemaVersion, Step, Transaction, UploadId,
+    PolicySetting, Property, SchemaVersion, Step, Swept, Transaction, UploadId,
 };
 
 use super::Workload;
@@ -68,4 +68,13 @@ impl Workload {
             _ => Maintenance::SealUpload { dataset, upload },
         })
     }
+}
+
+pub(super) fn swept(view: &dyn View, dataset: DatasetKey) -> Result<Command, ViewError> {
+    let waiting = catalog::sweepable(view)?;
+    let (dataset, files) = match waiting.first() {
+        Some((dataset, file, _)) => (*dataset, vec![*file]),
+        None => (dataset, Vec::new()),
+    };
+    Ok(Command::Swept(Swept { dataset, files }))
 }

@@ -160,7 +160,7 @@ impl SchemaProvider for SystemSchema {
         let name = split_version(word);
         let at = self.scope.read_index(name.version.as_ref())?;
         // The others show names, statistics and keys of every dataset.
-        if !["consumers", "stream_tables"].contains(&name.name.as_str()) {
+        if !["consumers", "stream_tables", "materialized_views"].contains(&name.name.as_str()) {
             self.scope.require_read_all(&format!("reading system.{}", name.name))?;
         }
         Ok(system::table(&name.name, at, &self.scope))

@@ -32,6 +32,7 @@ mod indexes;
 mod lineage;
 mod log;
 mod maintenance;
+mod materialized;
 mod mirror;
 mod pins;
 mod queries;
@@ -56,7 +57,7 @@ enum Rows {
 }
 
 /// A table's position gives its OID, so a new one goes last.
-const TABLES: [Definition; 27] = [
+const TABLES: [Definition; 28] = [
     ("log", log::schema, Rows::Log),
     ("datasets", tables::datasets_schema, Rows::At(tables::datasets)),
     ("files", tables::files_schema, Rows::At(tables::files)),
@@ -88,6 +89,7 @@ const TABLES: [Definition; 27] = [
     ("clustering", clustering::schema, Rows::Now(clustering::rows)),
     ("stream_tables", streams::tables_schema, Rows::Now(streams::tables)),
     ("consumers", streams::consumers_schema, Rows::Now(streams::consumers)),
+    ("materialized_views", materialized::schema, Rows::Now(materialized::rows)),
 ];
 
 pub fn names() -> impl Iterator<Item = &'static str> {

@@ -68,7 +68,7 @@ pub(super) fn datasets_schema() -> SchemaRef {
 pub(super) fn datasets(scope: &QueryScope, at: LogIndex) -> Result<RecordBatch, Error> {
     let read = each(scope, at, |view, record| {
         let schema = catalog::schema(view, record.dataset, record.schema_version, at)?;
-        Ok(schema.key_columns.join(", "))
+        Ok(schema.shown().key_columns.join(", "))
     })?;
     let (all, keys): (Vec<_>, Vec<_>) = read.into_iter().unzip();
     let text = |f: fn(&DatasetRecord) -> String| -> ArrayRef {

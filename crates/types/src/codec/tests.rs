@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::{
-    Command, DatasetId, DatasetKey, Incarnation, LogIndex, Seal, Sequence, SessionId, SessionRef,
+    AccessChange, BucketChange, Command, DataType, DatasetId, DatasetKey, Drop, Incarnation,
+    LogIndex, Maintenance, PolicySetting, Register, SchemaChange, Seal, Sequence, SessionId,
+    SessionRef, Step,
 };
 
 fn envelope() -> Envelope {
@@ -62,22 +64,22 @@ fn an_entry_has_the_oldest_format_that_knows_its_command() {
     assert_eq!(version(Entry::blank()), 1);
     assert_eq!(version(Entry::command(&envelope(), b"").expect("small")), 1);
     let mut checkpoint = envelope();
-    checkpoint.command = crate::Command::Checkpoint(crate::Checkpoint::Point);
+    checkpoint.command = Command::Checkpoint(crate::Checkpoint::Point);
     assert_eq!(version(Entry::command(&checkpoint, b"").expect("small")), 2);
     let mut transaction = envelope();
-    transaction.command = crate::Command::Transaction(crate::Transaction { steps: Vec::new() });
+    transaction.command = Command::Transaction(crate::Transaction { steps: Vec::new() });
     assert_eq!(version(Entry::command(&transaction, b"").expect("small")), 3);
     let mut view = envelope();
     let name = "v".parse().expect("legal");
-    view.command = crate::Command::DropView(crate::DropView { name });
+    view.command = Command::DropView(crate::DropView { name });
     assert_eq!(version(Entry::command(&view, b"").expect("small")), 4);
     let mut access = envelope();
     let name = "ada".parse().expect("legal");
-    access.command = crate::Command::Access(AccessChange::DropUser { name });
+    access.command = Command::Access(AccessChange::DropUser { name });
     assert_eq!(version(Entry::command(&access, b"").expect("small")), 5);
     let mut bucket = envelope();
     let name = "lake".parse().expect("legal");
-    bucket.command = crate::Command::Bucket(BucketChange::Drop { name });
+    bucket.command = Command::Bucket(BucketChange::Drop { name });
     assert_eq!(version(Entry::command(&bucket, b"").expect("small")), 6);
     let mut over = envelope();
     let definition = crate::ViewDefinition {
@@ -90,7 +92,7 @@ fn an_entry_has_the_oldest_format_that_knows_its_command() {
     let dataset = DatasetKey { id: DatasetId([7; 16]), incarnation: Incarnation(3) };
     let schema_version = crate::SchemaVersion(1);
     let footing = crate::Footing { views: vec![LogIndex(4)], dataset, schema_version };
-    over.command = crate::Command::PutViewOver(crate::PutViewOver { footing, put });
+    over.command = Command::PutViewOver(crate::PutViewOver { footing, put });
     let entry = Entry::command(&over, b"").expect("small");
     assert_eq!(entry.envelope(), Ok(over));
     assert_eq!(Entry::parse(entry.as_bytes().clone()).as_ref(), Ok(&entry));

@@ -86,4 +86,6 @@ pub enum Step {
     /// The hash that its session records instead of that of the entry, because a retry of the same
     /// request has other rows.
     Request(u128),
+    /// Changes a materialized view, or lets later steps change its rows.
+    MaterializedView(DatasetKey, crate::MaterializedViewChange),
 }

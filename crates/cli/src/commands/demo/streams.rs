@@ -1,4 +1,5 @@
-//! The stream steps: appends at an expected version, and a consumer that advances with its effects.
+//! The stream steps: appends at an expected version, a materialized view, and a consumer that
+//! advances with its effects.
 
 use alluvium_engine::{Caller, ConsumerCursor, ConsumerFeed, Error, Isolation, Node};
 use arrow::array::AsArray as _;
@@ -9,9 +10,11 @@ use crate::backend::{Backend, ReadPoint};
 use crate::commands::rows::count;
 use crate::failure::Failure;
 
-const STATEMENTS: [&str; 5] = [
+const STATEMENTS: [&str; 6] = [
     "CREATE TABLE bookings (flight TEXT, version BIGINT, seats BIGINT, \
      PRIMARY KEY (flight, version)) WITH (stream = 'on')",
+    "CREATE MATERIALIZED VIEW booked WITH (refresh = '1 second') AS \
+     SELECT flight, sum(seats) AS seats FROM bookings GROUP BY flight",
     "CREATE TABLE invoices (seats BIGINT)",
     "CREATE CONSUMER billing FOR bookings",
     "INSERT INTO bookings VALUES ('AL1', 1, 2)",
@@ -36,7 +39,16 @@ pub(super) async fn append_and_consume(
     check_refused(story, "a stale append", stale, "23505")?;
     let head = count(backend, "SELECT stream_head('bookings', 'AL1')").await?;
     story.check(head == 2, &format!("the stream's head is still at version {head}"))?;
+    Box::pin(project(story, backend)).await?;
     Box::pin(consume(story, backend, node)).await
+}
+
+async fn project(story: &mut Story, backend: &Backend) -> Result<(), Failure> {
+    let wait = "SELECT wait_for_view('booked', log_index())";
+    backend.sql(wait, ReadPoint::default()).await?.collect().await?;
+    story.step("view", "the materialized view booked has followed the bookings")?;
+    let seats = count(backend, "SELECT seats FROM booked WHERE flight = 'AL1'").await?;
+    story.check(seats == SEATS, &format!("it has {seats} seats for AL1"))
 }
 
 async fn consume(story: &mut Story, backend: &Backend, node: &Node) -> Result<(), Failure> {

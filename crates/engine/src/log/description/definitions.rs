@@ -1,8 +1,8 @@
 //! The text of a change of definitions in `system.log`.
 
 use alluvium_types::{
-    ColumnChange, ConsumerAction, ConsumerChange, Definition, Object, Property, PutView, Reshape,
-    SequenceChange, StreamChange,
+    ColumnChange, ConsumerAction, ConsumerChange, Definition, MaterializedViewChange, Object,
+    Property, PutView, Reshape, SequenceChange, StreamChange,
 };
 
 use super::TableNames;
@@ -53,6 +53,18 @@ pub(super) fn consumer(name: &str, change: &ConsumerChange) -> String {
             format!("set hold of consumer {name}")
         }
         ConsumerChange::Alter(_, ConsumerAction::Drop) => format!("drop consumer {name}"),
+    }
+}
+
+/// An error can quote a row, so it is left out.
+pub(super) fn materialized_view(view: &str, change: &MaterializedViewChange) -> String {
+    match change {
+        MaterializedViewChange::Create { .. } => format!("make {view} a materialized view"),
+        MaterializedViewChange::SetRefresh(_) => format!("set refresh of {view}"),
+        MaterializedViewChange::Refresh(it) => format!("refresh {view} to index {}", it.read_at),
+        MaterializedViewChange::Clear { .. } => format!("leave {view} without data"),
+        MaterializedViewChange::Fail { .. } => format!("the refresh of {view} has failed"),
+        MaterializedViewChange::DiscardHistory => format!("discard the history of {view}"),
     }
 }
 

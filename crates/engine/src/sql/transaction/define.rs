@@ -46,6 +46,7 @@ pub(super) fn table_of(step: &Step) -> Option<DatasetKey> {
         }
         Step::CreateIndex(dataset, _)
         | Step::Stream(dataset, _)
+        | Step::MaterializedView(dataset, _)
         | Step::Drop(Drop { dataset })
         | Step::Evolve(Evolve { dataset, .. })
         | Step::Reshape(Reshape { dataset, .. })
@@ -176,6 +177,18 @@ impl Transaction {
             }
             DdlAction::Stream(name, settings) => Box::pin(self.set_stream(&name, settings)).await?,
             DdlAction::Consumer(name, change) => self.change_consumer(name, change)?,
+            DdlAction::MaterializedView(name, change) => {
+                Box::pin(self.change_materialized(&name, change)).await?;
+            }
+            DdlAction::Refresh { name, has_rows } => {
+                return Box::pin(self.refresh(&name, has_rows)).await;
+            }
+            DdlAction::Configure(name, settings) => {
+                let dataset = self.writable(&name)?.record.dataset;
+                let change = CatalogChange::Configure { dataset, settings, pins: false };
+                self.push(Step::Catalog(change))?;
+            }
+            DdlAction::Notify(notice) => self.executor.notify(Some(notice)),
             DdlAction::Evolve(name, changes) => self.evolve(&name, changes).await?,
             DdlAction::Backfill(dataset, columns) => {
                 Box::pin(self.backfill(dataset, &columns)).await?

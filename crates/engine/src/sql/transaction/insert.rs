@@ -22,7 +22,7 @@ impl Transaction {
     /// # Errors
     /// If the table does not exist, or the client may not write it.
     pub fn defaulted_columns(&self, name: &str) -> Result<Vec<String>, Error> {
-        Ok(catalog::optional_columns(&self.catalog(), self.writable(name)?.record.dataset)?)
+        Ok(catalog::optional_columns(&self.catalog(), self.writable_table(name)?.record.dataset)?)
     }
 
     /// As [`Self::append`], for rows that may lack the columns with a default.
@@ -35,7 +35,7 @@ impl Transaction {
         rows: &RecordBatch,
     ) -> Result<(), Error> {
         let (target, before) =
-            (self.writable(name)?, (Arc::clone(&self.pending), self.runs.clone()));
+            (self.writable_table(name)?, (Arc::clone(&self.pending), self.runs.clone()));
         let (mut slices, _) =
             self.executor.tables.with_defaults(&target, &self.seen(), rows.clone())?;
         let appended = async {
@@ -48,7 +48,7 @@ impl Transaction {
     }
 
     pub(super) async fn insert(&mut self, new: &NewRows) -> Result<StatementOutput, Error> {
-        let target = self.writable(&new.name)?;
+        let target = self.writable_table(&new.name)?;
         if new.replaces {
             self.check_mutable(&target)?;
         }

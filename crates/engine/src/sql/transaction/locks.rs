@@ -1,4 +1,4 @@
-//! Row locks and advisory locks in a transaction (ADR 0080).
+//! Row locks, advisory locks and other waits in a transaction (ADR 0080).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,19 +34,41 @@ impl Transaction {
                 break output;
             }
         };
+        self.renew_snapshot().await?;
+        Ok(output)
+    }
+
+    /// Runs a query that waits for materialized views. Later statements must see what it has waited for.
+    pub(super) async fn query_with_waits(
+        &mut self,
+        sql: &Statement,
+        options: SqlOptions,
+    ) -> Result<QueryStream, Error> {
+        let (seen, at) = (self.seen(), Some(self.at));
+        let (output, changed_at) = self.executor.query_with_waits(sql, options, &seen, at).await?;
+        if self.at < changed_at && !self.renew_snapshot().await? {
+            let message = "the snapshot of this transaction is older than the materialized view; \
+                           call wait_for_view() before it reads or writes a table";
+            return Err(alluvium_query::Error::refused("25001", message.to_owned()).into());
+        }
+        Ok(output)
+    }
+
+    /// Takes the snapshot again, if nothing was read or written yet. Returns whether it has.
+    async fn renew_snapshot(&mut self) -> Result<bool, Error> {
         let is_unchanged = self.pending.changes().all(|(dataset, _)| self.is_temporary(dataset))
             && self.steps.iter().all(|it| it.is_temporary);
-        if is_unchanged
+        let is_unused = is_unchanged
             && self.usage.read.iter().all(|it| is_new(*it))
-            && self.usage.statements == 0
-        {
+            && self.usage.statements == 0;
+        if is_unused {
             let at = self.executor.proposer.linearizable().await?;
             let lease = self.executor.inventory.leases.take(at);
             self.executor.inventory.await_files(at, false).await?;
             (self.at, self.reads.at, self._lease) = (at, at, lease);
             Arc::make_mut(&mut Arc::make_mut(&mut self.pending).catalog).move_to(at);
         }
-        Ok(output)
+        Ok(is_unused)
     }
 
     fn locked(&self) -> Locked {

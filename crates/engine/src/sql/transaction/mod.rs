@@ -150,6 +150,9 @@ impl Transaction {
         options: SqlOptions,
     ) -> Result<QueryStream, Error> {
         let timer = self.executor.tables.query.time(sql);
+        if sql.waits_for_view() {
+            return Ok(Box::pin(self.query_with_waits(sql, options)).await?.timed(timer));
+        }
         let Some(wait) = LockWait::of(&self.executor, sql, &options).await else {
             return Ok(self.subquery(sql, options).await?.timed(timer));
         };
@@ -277,7 +280,7 @@ impl Transaction {
         let seen = (&pending, &self.executor.proposer.who.rights);
         let change = self.executor.tables.query.change(insert, self.at, seen).await?;
         let new = new_rows(change);
-        self.intake_of(&self.writable(&new.name)?, &new.columns)
+        self.intake_of(&self.writable_table(&new.name)?, &new.columns)
     }
 
     fn intake_of(&self, target: &Target, columns: &[String]) -> Result<Intake, Error> {
@@ -311,7 +314,7 @@ impl Transaction {
     /// If they do not match its schema, or cannot be spilled to disk. An enforced key and
     /// the constraints are checked at the commit.
     pub fn append(&mut self, name: &str, batch: &RecordBatch) -> Result<(), Error> {
-        let target = self.writable(name)?;
+        let target = self.writable_table(name)?;
         let checked = self.row_check(&target)?.slices(batch.clone(), 0);
         if target.looks_up_keys(&self.catalog())? || !self.rules(&target)?.is_empty() {
             self.unchecked.insert(target.record.dataset);
@@ -396,6 +399,12 @@ impl Transaction {
         }
         Ok(target)
     }
+
+    /// Finds a table whose rows are to be changed.
+    fn writable_table(&self, name: &str) -> Result<Target, Error> {
+        let target = self.writable(name)?;
+        target.check_is_table().map(|()| target)
+    }
 }
 
 mod alter;
@@ -411,6 +420,7 @@ mod drops;
 mod insert;
 mod locks;
 mod modify;
+mod refresh;
 pub(crate) mod returning;
 mod rewrite;
 mod sequences;

@@ -80,7 +80,8 @@ fn sets_key(action: &Action, schema: &Schema) -> bool {
 
 impl Transaction {
     pub(super) async fn modify(&mut self, change: &Modification) -> Result<StatementOutput, Error> {
-        let (target, mut seen) = (&self.writable(&change.name)?, Pending::clone(&self.seen()));
+        let (target, mut seen) =
+            (&self.writable_table(&change.name)?, Pending::clone(&self.seen()));
         let (dataset, is_keyed) = (target.record.dataset, !target.schema.key_columns.is_empty());
         if change.actions.iter().any(|it| it.kind != ActionKind::Insert) {
             self.check_mutable(target)?;

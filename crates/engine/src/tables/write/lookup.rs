@@ -32,6 +32,7 @@ impl TableWrite {
         let first = tables.proposer.recorded_index(caller)?;
         let target = tables.proposer.current_target(name, first, newest)?;
         tables.proposer.who.check_writer_of(&target.record)?;
+        target.check_is_table()?;
         let mut write = Self::repeatable(tables, caller, target);
         write.upload.is_replay = first.is_some();
         Ok(write)

@@ -38,9 +38,20 @@ impl Target {
         Ok(found.map_or(StreamMode::Off, |it| it.1))
     }
 
-    /// Refuses a change of a stream table other than an append. The log does too, but only at the
-    /// commit, and only if some row is affected.
+    /// Refuses a write of a materialized view.
+    pub(crate) fn check_is_table(&self) -> Result<(), Error> {
+        if !self.schema.is_materialized_view() {
+            return Ok(());
+        }
+        let (name, reason) =
+            (self.record.name.to_string(), DefinitionFault::ONLY_REFRESHED.to_owned());
+        Err(Error::Rejected(Rejection::Definition(DefinitionFault::MaterializedView(name, reason))))
+    }
+
+    /// Refuses that too, and a change of a stream table other than an append. The log does both, but
+    /// only at the commit, and only if some row is affected.
     pub(crate) fn check_mutable(&self, view: &dyn View) -> Result<(), Error> {
+        self.check_is_table()?;
         let fault = match self.stream_mode(view)? {
             StreamMode::Off => return Ok(()),
             StreamMode::On(_) => DefinitionFault::Immutable,

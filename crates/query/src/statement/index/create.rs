@@ -62,7 +62,7 @@ type Choice = (IndexMethod, Vec<String>);
 /// Returns its columns, unless it has an expression or a condition.
 fn plain_columns(index: &CreateIndex, table: &DatasetAt) -> Result<Option<Vec<String>>, Error> {
     let column = |key: &(Expr, _)| match (&key.0, &index.predicate) {
-        (Expr::Identifier(name), None) => spelled(&table.arrow, name).map(Some),
+        (Expr::Identifier(name), None) => spelled(&table.shown(&table.arrow), name).map(Some),
         _ => Ok(None),
     };
     index.keys.iter().map(column).collect()
@@ -78,7 +78,7 @@ fn as_text_index(
         return Ok(None);
     };
     let Some((column, language)) = document(key) else { return Ok(None) };
-    let column = spelled(&table.arrow, &column)?;
+    let column = spelled(&table.shown(&table.arrow), &column)?;
     let language = language.map(|name| Configuration::named(&name).map(|it| it.name().to_owned()));
     let language =
         language.transpose().map_err(|it| Error::refused(it.sqlstate(), it.to_string()))?;

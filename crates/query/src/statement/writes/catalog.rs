@@ -19,7 +19,9 @@ use alluvium_sql::{
     Intermediate, Rel, Signature, Table, WriteCatalog,
 };
 use alluvium_state_machine::catalog;
-use alluvium_types::{Constraint, Field, FieldId, Generated, Object, Schema, SequenceDefault};
+use alluvium_types::{
+    Constraint, DefinitionFault, Field, FieldId, Generated, Object, Schema, SequenceDefault,
+};
 
 use crate::exec::error_mapping::from_datafusion;
 use crate::plan::columns::result_columns;
@@ -40,7 +42,12 @@ fn failed(error: impl Into<Error>) -> BindError {
 impl Tables<'_> {
     pub(super) fn target(&self, table: usize) -> Result<&DatasetAt, Error> {
         let found = self.session.provider(table).downcast_ref::<DatasetTable>();
-        found.map(DatasetTable::dataset).ok_or_else(|| unsupported("a target other than a table"))
+        let found = found.ok_or_else(|| unsupported("a target other than a table"))?.dataset();
+        if found.schema.is_materialized_view() {
+            let (name, reason) = (found.name(), DefinitionFault::ONLY_REFRESHED);
+            return Err(Error::refused("42809", format!("materialized view {name:?} {reason}")));
+        }
+        Ok(found)
     }
 
     fn defaults(&self, table: &DatasetAt) -> Result<BTreeMap<String, String>, Error> {

@@ -72,7 +72,7 @@ pub(super) fn policy(words: &mut Cursor<'_>) -> Result<Option<Vec<PolicySetting>
 }
 
 /// Reads the name of a setting, and returns it with its default value.
-fn default(words: &mut Cursor<'_>) -> Result<PolicySetting, Error> {
+pub(super) fn default(words: &mut Cursor<'_>) -> Result<PolicySetting, Error> {
     let TablePolicy { seal_after_ms, auto_compact, retention_ms } = TablePolicy::DEFAULT;
     let all = [
         ("seal_after", PolicySetting::SealAfter(seal_after_ms)),

@@ -21,6 +21,7 @@ pub enum ObjectKind {
     /// A table, or a view as in PostgreSQL.
     Table,
     View,
+    MaterializedView,
     Sequence,
 }
 
@@ -29,6 +30,7 @@ impl ObjectKind {
         match self {
             Self::Table => "ALTER TABLE",
             Self::View => "ALTER VIEW",
+            Self::MaterializedView => "ALTER MATERIALIZED VIEW",
             Self::Sequence => "ALTER SEQUENCE",
         }
     }
@@ -189,11 +191,12 @@ pub(crate) fn alter(words: &mut Cursor<'_>) -> Result<Option<Statement>, Error> 
         return owner(words, "ALTER SCHEMA", false, name).map(|it| Some(Statement::Ddl(it)));
     }
     let kinds = [
-        ("TABLE", ObjectKind::Table),
-        ("VIEW", ObjectKind::View),
-        ("SEQUENCE", ObjectKind::Sequence),
+        (&["TABLE"][..], ObjectKind::Table),
+        (&["VIEW"], ObjectKind::View),
+        (&["MATERIALIZED", "VIEW"], ObjectKind::MaterializedView),
+        (&["SEQUENCE"], ObjectKind::Sequence),
     ];
-    let Some((_, kind)) = kinds.into_iter().find(|(word, _)| words.take(word)) else {
+    let Some((_, kind)) = kinds.into_iter().find(|(name, _)| words.take_all(name)) else {
         return Ok(None);
     };
     let if_exists = words.take_all(&["IF", "EXISTS"]);
@@ -202,7 +205,7 @@ pub(crate) fn alter(words: &mut Cursor<'_>) -> Result<Option<Statement>, Error> 
     let Ok(name) = words.name() else { return Ok(None) };
     let ddl = if words.is(words.at, "OWNER") {
         owner(words, kind.statement(), if_exists, name)?
-    } else if kind == ObjectKind::Table
+    } else if matches!(kind, ObjectKind::Table | ObjectKind::MaterializedView)
         && let Some(clause) = LayoutClause::read_action(words)?
     {
         ParsedDdl::Layout { name, if_exists, clause }
@@ -217,6 +220,10 @@ pub(crate) fn alter(words: &mut Cursor<'_>) -> Result<Option<Statement>, Error> 
     } else if kind == ObjectKind::Sequence {
         let clauses = SequenceClauses::read(words)?;
         ParsedDdl::Sequence(ParsedSequence::Alter { name, if_exists, clauses })
+    } else if kind == ObjectKind::MaterializedView {
+        let settings = super::ViewSettings::read_action(words)?;
+        let set = super::ParsedMaterialized::Set { name, if_exists, settings };
+        return Ok(Some(Statement::View(ParsedView::Materialized(set))));
     } else if kind == ObjectKind::View {
         words.expect("ROTATE").and_then(|()| words.expect("KEY"))?;
         return match if_exists || is_only {
@@ -248,7 +255,8 @@ pub(crate) fn comment(words: &mut Cursor<'_>) -> Result<ParsedDdl, Error> {
     words.expect("ON")?;
     let on = if words.take("SCHEMA") {
         Commented::Schema(words.ident()?)
-    } else if words.take("TABLE") || words.take("VIEW") {
+    } else if words.take("TABLE") || words.take("VIEW") || words.take_all(&["MATERIALIZED", "VIEW"])
+    {
         Commented::Relation(words.name()?)
     } else if words.take("COLUMN") {
         let mut parts = words.name()?;

@@ -28,7 +28,7 @@ pub enum ParsedConsumer {
 }
 
 /// Reads `= value`.
-fn value<T>(
+pub(super) fn value<T>(
     words: &mut Cursor<'_>,
     expected: &str,
     read: fn(&str) -> Option<T>,

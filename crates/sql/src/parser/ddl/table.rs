@@ -147,7 +147,7 @@ pub(crate) fn create(tokens: &[TokenWithSpan], keyword: usize) -> Result<Option<
 }
 
 /// Reads an item of `WITH (..)`: a setting, or the bucket.
-fn setting(
+pub(super) fn setting(
     words: &mut Cursor<'_>,
     bucket: &mut Option<String>,
 ) -> Result<Option<PolicySetting>, Error> {

@@ -15,6 +15,7 @@ use crate::syntax::{locking, normalized};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ParsedView {
     Create(Box<CreateView>),
+    Materialized(super::ParsedMaterialized),
     /// `ALTER VIEW .. ROTATE KEY`.
     Rotate {
         name: Vec<Ident>,
@@ -61,7 +62,7 @@ pub(crate) fn create(words: &mut Cursor<'_>) -> Result<Option<ParsedView>, Error
 }
 
 /// Parses the query of a view, which will be stored as text.
-fn query(tokens: Vec<TokenWithSpan>) -> Result<Query, Error> {
+pub(super) fn query(tokens: Vec<TokenWithSpan>) -> Result<Query, Error> {
     if tokens.iter().any(|it| matches!(&it.token, Token::Word(word) if word.value.contains('"'))) {
         return Err(unsupported("a double quote within an identifier in a view"));
     }

@@ -134,7 +134,10 @@ impl Definition {
 fn view_named(text: &str, scope: &QueryScope) -> Result<Option<String>, Error> {
     match object(&named(text)?, scope) {
         Ok((_, Object::View(name))) => view_query(&name, scope),
-        Ok((_, Object::Dataset(_))) | Err(_) => Ok(None),
+        Ok((name, Object::Dataset(_))) => {
+            name.parse().map_or(Ok(None), |it| view_query(&it, scope))
+        }
+        Err(_) => Ok(None),
     }
 }
 
@@ -165,15 +168,15 @@ pub(super) fn view_definition(
     relation: &Relation,
     scope: &QueryScope,
 ) -> Result<Option<String>, Error> {
-    match &relation.object {
-        Some(Object::View(name)) => view_query(name, scope),
-        Some(Object::Dataset(_)) | None => Ok(None),
+    match relation.stored.parse() {
+        Ok(name) if matches!(relation.kind, "v" | "m") => view_query(&name, scope),
+        Ok(_) | Err(_) => Ok(None),
     }
 }
 
 /// Returns what a view asks, as the statement says it that defines the view.
 fn view_query(name: &DatasetName, scope: &QueryScope) -> Result<Option<String>, Error> {
-    if let Some(record) = catalog::query_view(scope.sources.view.as_ref(), name)? {
+    if let Some(record) = catalog::stored_query(scope.sources.view.as_ref(), name)? {
         return scope.can_read_all().then(|| query_text(&record.view, scope)).transpose();
     }
     let found = catalog::view_named(scope.sources.view.as_ref(), name)?;

@@ -3,7 +3,6 @@
 use alluvium_scan::scope::QueryScope;
 use alluvium_semantics::error::Error;
 use alluvium_state_machine::catalog;
-use alluvium_types::Object;
 
 use super::built_in::by_oid;
 use super::extension::EXTENSION_OID;
@@ -90,7 +89,7 @@ fn defaults(relations: &[Relation]) -> Columns {
 }
 
 fn views(relations: &[Relation]) -> impl Iterator<Item = &Relation> + Clone {
-    relations.iter().filter(|it| matches!(it.object, Some(Object::View(_))))
+    relations.iter().filter(|it| it.object.is_some() && matches!(it.kind, "v" | "m"))
 }
 
 /// The rule of a view has the OID after the view's.
@@ -128,11 +127,11 @@ fn extension_members(
 fn dependencies(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
     let (mut all, metadata) = (extension_members(relations, scope)?, scope.sources.view.as_ref());
     for view in views(relations).filter(|_| scope.can_read_all()) {
-        let Some(Object::View(name)) = &view.object else { continue };
+        let Ok(name) = &view.stored.parse() else { continue };
         let mut sources =
             Vec::from_iter(catalog::view_named(metadata, name)?.map(|it| it.definition.base));
         let others =
-            catalog::query_view(metadata, name)?.into_iter().flat_map(|it| it.view.sources);
+            catalog::stored_query(metadata, name)?.into_iter().flat_map(|it| it.view.sources);
         sources.extend(others.map(|source| source.name));
         let is_read = |it: &&Relation| sources.iter().any(|source| source.as_str() == it.stored);
         let rule = (PG_REWRITE, view.oid + 1);

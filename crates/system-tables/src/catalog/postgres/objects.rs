@@ -290,7 +290,7 @@ impl Objects {
     /// Returns the bytes of a table's data files and unsealed rows.
     fn bytes(&self, relation: &Relation) -> Result<u64, Error> {
         let (view, at, mut bytes) = (self.scope.sources.view.as_ref(), self.scope.at, 0);
-        if let (Some(Object::Dataset(table)), "r") = (&relation.object, relation.kind) {
+        if let (Some(Object::Dataset(table)), true) = (&relation.object, relation.is_stored()) {
             let files = catalog::current_files(view, *table, at)?;
             let live =
                 files.iter().filter(|file| file.is_live()).filter_map(|file| file.attested());

@@ -14,7 +14,7 @@ use alluvium_scan::snapshot::DatasetAt;
 use alluvium_semantics::error::Error;
 use alluvium_sql::syntax::{MAIN, SYSTEM, check};
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{IndexRecord, Properties};
+use alluvium_state_machine::record::{IndexRecord, MaterializedViewRecord, Properties};
 use alluvium_types::{
     Constraint, ConstraintKind, Dialect, Generated, Incarnation, Object, SequenceOptions,
     TEMPORARY_SCHEMA, declared_length, time_precision,
@@ -72,6 +72,7 @@ pub struct Relation {
     /// Each column whose default calls a sequence, with the OID of that.
     pub(super) called: Vec<(String, i32)>,
     pub(super) sequence: Option<Sequence>,
+    pub(super) materialized: Option<MaterializedViewRecord>,
 }
 
 /// An index of `CREATE INDEX`, or that of a key or a unique constraint.
@@ -175,6 +176,7 @@ impl Relation {
             identities: BTreeMap::new(),
             called: Vec::new(),
             sequence: None,
+            materialized: None,
         }
     }
 
@@ -184,7 +186,13 @@ impl Relation {
         (created, columns): (u64, SchemaRef),
         scope: &QueryScope,
     ) -> Result<Self, Error> {
-        let kind = if matches!(object, Object::View(_)) { "v" } else { "r" };
+        let (kind, materialized) = match object {
+            Object::View(_) => ("v", None),
+            Object::Dataset(table) => {
+                let view = catalog::materialized_definition(scope.sources.view.as_ref(), table)?;
+                (if view.is_some() { "m" } else { "r" }, view)
+            }
+        };
         let mut properties = catalog::properties(scope.sources.view.as_ref(), &object)?;
         // The catalog lists the expression of a generated column as its default.
         for Constraint { kind, columns, .. } in &properties.constraints {
@@ -193,7 +201,13 @@ impl Relation {
             }
         }
         let plain = Self::new(oid_of(Incarnation(created)), split(stored, scope)?, kind, columns);
-        Ok(Self { stored: stored.to_owned(), object: Some(object), properties, ..plain })
+        Ok(Self {
+            stored: stored.to_owned(),
+            object: Some(object),
+            properties,
+            materialized,
+            ..plain
+        })
     }
 
     /// Returns the name of its schema.
@@ -203,7 +217,12 @@ impl Relation {
 
     /// Returns whether it is a table or a view.
     pub fn has_rows(&self) -> bool {
-        matches!(self.kind, "r" | "v")
+        self.is_stored() || self.kind == "v"
+    }
+
+    /// Returns whether it is a table or a materialized view.
+    pub(super) fn is_stored(&self) -> bool {
+        matches!(self.kind, "r" | "m")
     }
 
     /// Returns whether the catalog lists one of its columns.
@@ -344,11 +363,11 @@ fn separate(all: &mut [Relation]) {
     let (mut objects, mut tables) = (BTreeMap::new(), BTreeMap::new());
     for relation in &*all {
         *objects.entry(relation.oid).or_insert(0) += 1;
-        *tables.entry(relation.oid).or_insert(0) += usize::from(relation.kind == "r");
+        *tables.entry(relation.oid).or_insert(0) += usize::from(relation.is_stored());
     }
     let mut taken = BTreeSet::from_iter(objects.keys().copied());
     for relation in all {
-        let rivals = if relation.kind == "r" { &tables } else { &objects };
+        let rivals = if relation.is_stored() { &tables } else { &objects };
         if 1 < rivals[&relation.oid] {
             let free = candidates(&relation.stored).find(|oid| taken.insert(*oid));
             relation.oid = free.expect("OIDs are many");
@@ -366,6 +385,7 @@ fn tables(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
             Err(Error::BelowFloor { .. }) => continue,
             dataset => dataset?,
         };
+        let dataset = DatasetAt::with_schema(dataset.record, dataset.schema.shown(), dataset.at);
         let place = |name: &String| {
             let place = dataset.schema.fields.iter().position(|field| field.name == *name);
             i16::try_from(place.expect("a key column is a column") + 1).expect("columns are few")

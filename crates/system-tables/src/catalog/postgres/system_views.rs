@@ -33,7 +33,7 @@ pub(super) fn users() -> Columns {
 
 /// Lists each index with its table. Scans are not counted.
 pub(super) fn index_statistics(relations: &[Relation]) -> Columns {
-    let tables = Vec::from_iter(relations.iter().filter(|it| it.kind == "r"));
+    let tables = Vec::from_iter(relations.iter().filter(|it| it.is_stored()));
     let indexes = relations.iter().filter(|it| it.kind == "i");
     let all = Vec::from_iter(indexes.filter_map(|index| {
         Some((*tables.iter().find(|table| table.object == index.object)?, index))

@@ -69,6 +69,7 @@ fn computed(name: &str, scope: &QueryScope) -> Result<Option<Columns>, Error> {
         "pg_settings" => settings::rows(&scope.readable_settings().cloned()),
         "pg_tables" => tables(&relations(scope)?),
         "pg_timezone_names" => super::system_views::time_zones(scope.sources.clock.wall_ms()),
+        "pg_matviews" => materialized_views(&relations(scope)?, scope)?,
         "pg_views" => views(&relations(scope)?, scope)?,
         _ => return dependent::rows(name, scope),
     }))
@@ -148,14 +149,30 @@ fn classes(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error>
         ("relkind", texts(all().map(|relation| relation.kind))),
         ("relnatts", small(all().map(|relation| columns(relation).expect("columns are few")))),
         ("relpersistence", texts(all().map(|it| if it.is_temporary() { "t" } else { "p" }))),
-        ("relhasrules", flags(all().map(|it| it.kind == "v"))),
+        ("relhasrules", flags(all().map(|it| matches!(it.kind, "v" | "m")))),
         ("relhasindex", flags(all().map(|it| !it.indexes.is_empty()))),
         ("relchecks", small(all().map(checks))),
         ("relhastriggers", flags(all().map(has_references))),
-        ("relispopulated", flags(all().map(|_| true))),
+        ("relispopulated", flags(all().map(is_populated))),
+        ("reloptions", options(relations)),
         ("relreplident", texts(all().map(|_| "d"))),
         ("relacl", access_lists(relations, scope)?),
     ])
+}
+
+fn is_populated(relation: &Relation) -> bool {
+    relation.materialized.as_ref().is_none_or(|it| it.populated_at.is_some())
+}
+
+/// Returns the refresh intervals, so that a dump keeps them.
+fn options(relations: &[Relation]) -> ArrayRef {
+    let mut lists = ListBuilder::new(StringBuilder::new());
+    for relation in relations {
+        let every_ms = relation.materialized.as_ref().and_then(|it| it.refresh_ms);
+        let seconds = every_ms.map(|ms| std::time::Duration::from_millis(ms).as_secs_f64());
+        lists.append_option(seconds.map(|it| [Some(format!("refresh={it} seconds"))]));
+    }
+    Arc::new(lists.finish())
 }
 
 /// Returns the grants on each relation, which only an admin may list.
@@ -300,6 +317,20 @@ fn views(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
         ("schemaname", texts(views().map(Relation::schema))),
         ("viewname", texts(views().map(|view| &view.name))),
         ("viewowner", texts(views().map(|_| OWNER))),
+        ("definition", definitions),
+    ])
+}
+
+fn materialized_views(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
+    let views = || relations.iter().filter(|relation| relation.kind == "m");
+    let definitions = views().map(|view| view_definition(view, scope));
+    let definitions: ArrayRef = Arc::new(definitions.collect::<Result<StringArray, Error>>()?);
+    Ok(vec![
+        ("schemaname", texts(views().map(Relation::schema))),
+        ("matviewname", texts(views().map(|view| &view.name))),
+        ("matviewowner", texts(views().map(|_| OWNER))),
+        ("hasindexes", flags(views().map(|it| !it.indexes.is_empty()))),
+        ("ispopulated", flags(views().map(is_populated))),
         ("definition", definitions),
     ])
 }

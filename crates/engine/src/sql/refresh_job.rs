@@ -1,0 +1,168 @@
+//! The `refresh` job: refreshes the materialized views that have an interval, and rebuilds those that
+//! an erasure or a replaced view has reached.
+//!
+//! Views run side by side, so a slow or failing one holds up only those that read it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use alluvium_state_machine::catalog::{self, MaterializedView};
+use alluvium_state_machine::record::Rebuild;
+use alluvium_types::{Command, DatasetKey, ErrorKind, MaterializedViewChange, Step, Transaction};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+
+use crate::api::Caller;
+use crate::config::Config;
+use crate::error::{Error, error_chain};
+use crate::job_runner::{Job, Periodic};
+use crate::sql::query::SqlExecutor;
+
+const EVERY: Duration = Duration::from_millis(100);
+/// Each takes a query slot, and clients need some too.
+const RUNNING_MAX: usize = 2;
+/// A view rests at least this many times as long as its refresh took.
+const REST_FACTOR: u64 = 1;
+/// The pause after a conflict or an outage.
+const RETRY_MS: u64 = 200;
+/// The longest time after which a failing view is tried again, if its interval is longer.
+const FAILURE_RETRY_MS_MAX: u64 = 60_000;
+const ERROR_CHARS_MAX: usize = 1_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct RefreshJob {
+    /// The monotonic time before which a view is not started again.
+    resting: BTreeMap<DatasetKey, u64>,
+}
+
+impl Periodic for RefreshJob {
+    const JOB: Job = Job::Refresh;
+    type Component = SqlExecutor;
+
+    fn pause(&mut self, _config: &Config) -> Duration {
+        EVERY
+    }
+
+    async fn run(&mut self, executor: &SqlExecutor) -> Result<(), Error> {
+        let (cx, mut steps, mut running) = (&executor.cx, FuturesUnordered::new(), BTreeSet::new());
+        let now_ms = || cx.clock.monotonic_ns() / 1_000_000;
+        let mut outcome = Ok(());
+        loop {
+            let may_begin = cx.leads() && !cx.is_stopping() && outcome.is_ok();
+            if may_begin && running.len() < RUNNING_MAX {
+                self.resting.retain(|_, until_ms| now_ms() < *until_ms);
+                for view in
+                    self.due(executor, &running)?.into_iter().take(RUNNING_MAX - running.len())
+                {
+                    running.insert(view.key());
+                    let begun_ms = now_ms();
+                    steps.push(async move {
+                        let done = cx.unless_stopping(Box::pin(step(executor, &view))).await;
+                        (view, begun_ms, done)
+                    });
+                }
+            }
+            if steps.is_empty() {
+                return outcome;
+            }
+            if let Ok(Some((view, begun_ms, done))) =
+                tokio::time::timeout(EVERY, steps.next()).await
+            {
+                running.remove(&view.key());
+                let rest_ms = match &done {
+                    Ok(_) if view.progress.rebuild.is_some() => 0,
+                    Ok(true) => (now_ms() - begun_ms) * REST_FACTOR,
+                    Ok(false) => view.definition.refresh_ms.unwrap_or(0).min(FAILURE_RETRY_MS_MAX),
+                    Err(_) => RETRY_MS,
+                };
+                self.resting.insert(view.key(), now_ms() + rest_ms);
+                outcome = outcome.and(done.map(drop).or_else(unless_conflict));
+            }
+        }
+    }
+}
+
+fn unless_conflict(error: Error) -> Result<(), Error> {
+    if is_conflict(&error) { Ok(()) } else { Err(error) }
+}
+
+/// Returns whether an error comes from a concurrent change of the view or its sources.
+fn is_conflict(error: &Error) -> bool {
+    use alluvium_types::Rejection::{DatasetNotFound, ExpectedIndex, SchemaVersion};
+    matches!(
+        error,
+        Error::Rejected(ExpectedIndex { .. } | DatasetNotFound { .. } | SchemaVersion { .. })
+            | Error::Overtaken { .. }
+            | Error::UploadAborted
+            | Error::DatasetNotFound { .. }
+    )
+}
+
+impl RefreshJob {
+    /// Returns the views that can take a step now. None of them reads another, or one that is running.
+    fn due(
+        &self,
+        executor: &SqlExecutor,
+        running: &BTreeSet<DatasetKey>,
+    ) -> Result<Vec<MaterializedView>, Error> {
+        let (metadata, now_ms) = (executor.cx.view(), executor.cx.clock.wall_ms());
+        let is_paused = catalog::is_paused(metadata, Job::Refresh.name())?;
+        let (mut busy, mut due) = (running.clone(), Vec::new());
+        for view in catalog::materialized_views(metadata)? {
+            let MaterializedView { definition, progress, .. } = &view;
+            let (is_volatile, last_ms) =
+                progress.last.as_ref().map_or((false, 0), |(it, ms)| (it.is_volatile, *ms));
+            let is_due = match definition.refresh_ms {
+                // An erasure waits for it, so it cannot be paused.
+                _ if progress.rebuild.is_some() => view.can_rebuild(metadata)?,
+                // A time in the future is that of a clock that was wrong.
+                Some(every_ms) if !is_paused && every_ms <= now_ms.abs_diff(last_ms) => {
+                    let is_stale = is_volatile || !view.is_current(metadata)?;
+                    progress.error.is_some() || (definition.populated_at.is_some() && is_stale)
+                }
+                Some(_) | None => false,
+            };
+            let waits = definition.tables.iter().any(|it| busy.contains(it));
+            if is_due
+                && !waits
+                && !self.resting.contains_key(&view.key())
+                && busy.insert(view.key())
+            {
+                due.push((progress.rebuild.is_none(), last_ms, view));
+            }
+        }
+        due.sort_by_key(|it| (it.0, it.1));
+        Ok(due.into_iter().map(|it| it.2).collect())
+    }
+}
+
+/// Returns `false` if the view's query has failed, which its record then has.
+async fn step(executor: &SqlExecutor, view: &MaterializedView) -> Result<bool, Error> {
+    let (caller, dataset) = (Caller::named(Job::Refresh.name()), view.key());
+    let propose = async |change| {
+        let command = Command::Transaction(Transaction {
+            steps: vec![Step::MaterializedView(dataset, change)],
+        });
+        executor.proposer.propose(&caller, command, &[]).await.map(drop)
+    };
+    if let Some(Rebuild::History(_)) = view.progress.rebuild {
+        return propose(MaterializedViewChange::DiscardHistory).await.map(|()| true);
+    }
+    let read_at = executor.proposer.linearizable().await?;
+    let Err(error) = executor.refresh_alone(caller.clone(), dataset, read_at, None).await else {
+        return Ok(true);
+    };
+    let error = error.overtaken_at(read_at);
+    let is_outage = matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::StorageFull);
+    if is_conflict(&error) || (is_outage && view.progress.rebuild.is_some()) || !executor.cx.leads()
+    {
+        return Err(error);
+    }
+    let error = String::from_iter(error_chain(&error).chars().take(ERROR_CHARS_MAX));
+    if view.progress.rebuild.is_some() {
+        executor.refresh_alone(caller, dataset, read_at, Some(error)).await?;
+    } else if view.progress.error.as_ref() != Some(&error) {
+        propose(MaterializedViewChange::Fail { read_at, error }).await?;
+    }
+    Ok(false)
+}
