@@ -4,6 +4,7 @@ import { literal, runSql, textRows } from "./api";
 
 export interface Description {
   comment?: string;
+  isMaterialized: boolean;
   /** The query of a view, if the user may see it. */
   definition?: string;
   columns: { name?: string; type?: string; comment?: string; generated?: string }[];
@@ -16,15 +17,20 @@ export async function describe(name: string, signal: AbortSignal): Promise<Descr
   const where = `c.relkind <> 'i'
     AND CASE WHEN n.nspname = 'public' THEN c.relname ELSE n.nspname || '.' || c.relname END = ${literal(name)}`;
   const queries = [
-    `SELECT obj_description(c.oid, 'pg_class'), pg_get_viewdef(c.oid) FROM ${from} WHERE ${where}`,
+    `SELECT obj_description(c.oid, 'pg_class'), pg_get_viewdef(c.oid), c.relkind FROM ${from} WHERE ${where}`,
     `SELECT a.attname, format_type(a.atttypid, a.atttypmod), col_description(c.oid, a.attnum), pg_get_expr(d.adbin, d.adrelid)
       FROM ${from} JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid
       LEFT JOIN pg_catalog.pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum AND a.attgenerated <> ''
       WHERE a.attnum > 0 AND ${where}`,
   ];
   const [relations = [], columns = []] = await Promise.all(queries.map((sql) => runSql(sql, { local: true }, signal).then(textRows)));
-  const [comment, definition] = relations[0] ?? [];
-  return { comment, definition, columns: columns.map(([name, type, comment, generated]) => ({ name, type, comment, generated })) };
+  const [comment, definition, kind] = relations[0] ?? [];
+  return {
+    comment,
+    definition,
+    isMaterialized: kind === "m",
+    columns: columns.map(([name, type, comment, generated]) => ({ name, type, comment, generated })),
+  };
 }
 
 /** Returns the queries of views by name. A truncated one is left out, because saving it would change the view. */

@@ -1,4 +1,4 @@
-// Clones, branches, dropped tables and erasures.
+// Clones, branches, dropped tables, erasures and materialized views.
 
 import type { Action, Values } from "./actions.svelte";
 import { caller, identifier, lake, runSql } from "./api";
@@ -37,6 +37,28 @@ export function materialize(name: string): Action {
     explanation: "The compaction job replaces the clone's shared files with files of its own.",
     verb: "Materialize",
   });
+}
+
+export function refreshView(name: string): Action {
+  return statement(`REFRESH MATERIALIZED VIEW ${identifier(name)}`, `Refreshed ${name}.`, {
+    title: `Refresh ${name}`,
+    explanation: "Brings the view up to date with its sources. Readers see its old rows until that commits.",
+    verb: "Refresh",
+  });
+}
+
+export function dropView(name: string): Action {
+  return {
+    title: `Drop ${name}`,
+    explanation: "Removes the materialized view with its rows and history. This cannot be undone.",
+    verb: "Drop",
+    typedName: name,
+    async run() {
+      await runSql(`DROP MATERIALIZED VIEW ${identifier(name)}`);
+      location.hash = href("tables");
+      return `Dropped ${name}.`;
+    },
+  };
 }
 
 export function createBranch(): Action {

@@ -7,6 +7,7 @@
   import Constraints from "./tables/Constraints.svelte";
   import Copies from "./tables/Copies.svelte";
   import Erasures from "./tables/Erasures.svelte";
+  import MaterializedViews from "./tables/MaterializedViews.svelte";
   import SchemaTree from "./tables/SchemaTree.svelte";
   import TableDetail from "./tables/TableDetail.svelte";
   import TableList from "./tables/TableList.svelte";
@@ -20,6 +21,7 @@
     {#if name === undefined}
       <TableList />
       {#if route.number("at") === undefined}
+        {#if route.branch === MAIN}<MaterializedViews />{/if}
         {#if live.can(Role.READER)}<Constraints /><Clustering />{/if}
         {#if live.can(Role.READER) && route.branch === MAIN}<Copies />{/if}
         {#if live.can(Role.ADMIN)}<Erasures />{/if}

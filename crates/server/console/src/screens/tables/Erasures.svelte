@@ -42,6 +42,7 @@
               ["State", it.state],
               ["Waiting for nodes", listed(it.waitingFor)],
               ["Replaced files", count(it.files.length)],
+              ["Rebuilt views", listed(it.views)],
               ["Confirmed by nodes", listed(it.members)],
               ["Checked by nodes", listed(it.checkedBy)],
             ]}

@@ -12,12 +12,13 @@
   import { admin, identifier, runSql } from "../../lib/api";
   import { describe } from "../../lib/catalog";
   import { count } from "../../lib/format";
-  import { clone, erase } from "../../lib/history_actions";
+  import { clone, dropView, erase } from "../../lib/history_actions";
   import { live } from "../../lib/live.svelte";
   import { Resource } from "../../lib/resource.svelte";
   import { href, MAIN, route } from "../../lib/route.svelte";
   import { streamCounts } from "../../lib/streams";
   import { compact, drop, expire, optimize, seal } from "../../lib/table_actions";
+  import MaterializedViews from "./MaterializedViews.svelte";
   import TableColumns from "./TableColumns.svelte";
   import TableFacts from "./TableFacts.svelte";
   import TableStructure from "./TableStructure.svelte";
@@ -43,6 +44,7 @@
     index === undefined ? undefined : runSql(select, { asOf: index, local: true }, signal),
   );
   const catalog = new Resource(async (signal) => (index === undefined ? undefined : describe(name, signal)));
+  const isMaterialized = $derived(catalog.value?.isMaterialized === true && route.branch === MAIN);
   const isStreamTable = new Resource(async (signal) => {
     const isListed = table && asOf === undefined && route.branch === MAIN && live.can(Role.READER);
     return isListed && (await streamCounts(signal, name)).length > 0;
@@ -54,7 +56,7 @@
   <div class="controls">
     {#if isStreamTable.value}<a href={href("streams", { name })}>Browse streams</a>{/if}
     <button onclick={() => details.reload()}>Refresh</button>
-    {#if table && live.can(Role.WRITER)}<Ask text="Clone" action={clone(name, asOf)} />{/if}
+    {#if table && !isMaterialized && live.can(Role.WRITER)}<Ask text="Clone" action={clone(name, asOf)} />{/if}
     <!-- They act on the current table, which may be another one than that of the past. -->
     {#if table && asOf === undefined}
       {#if details.value?.writable}
@@ -64,7 +66,7 @@
       {/if}
       {#if live.can(Role.WRITER)}
         <Ask text="Expire" action={expire(name)} />
-        <Ask text="Drop" action={drop(name)} />
+        <Ask text="Drop" action={isMaterialized ? dropView(name) : drop(name)} />
       {/if}
       {#if live.can(Role.ADMIN) && table.keyColumns.length > 0}
         <Ask text="Erase" action={erase(name, table.keyColumns)} />
@@ -96,6 +98,7 @@
 </Panel>
 
 {#if details.value}
+  {#if isMaterialized && asOf === undefined}<MaterializedViews only={name} />{/if}
   {#if catalog.value?.definition}
     <Panel title="Definition"><pre class="code definition">{catalog.value.definition}</pre></Panel>
   {/if}
