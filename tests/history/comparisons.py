@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 from feed import check_changes
 from lake import Mismatch
-from model import FIRST, MAIN, Column, Row, Table, View, bag, plain
+from model import FIRST, MAIN, MATERIALIZED, Column, Row, Table, View, bag, plain
 from resolution import Found, Past, allowed, feed_after, if_permitted, read_table, read_view
 from row_steps import literal
 from steps import KEYS, Step, comparison, need
@@ -32,8 +32,10 @@ def compare_catalog(trial: Trial, branch: str, listed: list[dict] | None = None)
     if listed is None:
         listed = trial.lake.get("/catalog/datasets", branch)["datasets"]
     tables = trial.model.listed(branch)
-    check_equal(f"tables of {branch}", sorted(it["name"] for it in listed), sorted(tables))
-    for found in listed:
+    views = [MATERIALIZED] * (branch == MAIN and MATERIALIZED in trial.model.views)
+    names = sorted(it["name"] for it in listed)
+    check_equal(f"tables of {branch}", names, sorted([*tables, *views]))
+    for found in (it for it in listed if it["name"] not in views):
         table = tables[found["name"]]
         columns = [(it["name"], it["type"]) for it in found["columns"]]
         expected = [(it.name, TYPES[it.type]) for it in table.now.columns]
@@ -244,7 +246,9 @@ def view_with_search_path(trial: Trial, s: Step):
 def listing(trial: Trial, s: Step):
     user = need(trial.model.users.get(s.user))
     found = sorted(it["name"] for it in trial.lake.get("/catalog/datasets", MAIN, user)["datasets"])
-    readable = (name for name, it in trial.model.listed(MAIN).items() if user.can_read(it, MAIN))
+    views = {name: it for name, it in trial.model.views.items() if name == MATERIALIZED}
+    listed = trial.model.listed(MAIN) | views
+    readable = (name for name, it in listed.items() if user.can_read(it, MAIN))
     check_equal(f"tables listed for {user.name}", found, sorted(readable))
 
 

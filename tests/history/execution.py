@@ -18,6 +18,7 @@ from comparisons import compare_all, compare_catalog, compare_limits, compare_ro
 from feed import close_streams
 from generator import Generator
 from lake import Lake, Mismatch, Refused
+from materialized_steps import compare_materialized, refresh
 from model import MAIN, Table
 from operation_steps import verify
 from steps import KINDS, Inapplicable, Step
@@ -120,7 +121,9 @@ class Execution:
         self.recent = [(it.branch, it.name) for it in changed] or self.recent
         changed += filter(is_changed, trial.model.event_tables)
         close_streams(trial, only_dropped=True)
+        refresh(trial)
         compare_catalog(trial, MAIN, trial.record(step.number))
+        compare_materialized(trial, MAIN)
         for table in limited:
             compare_limits(trial, table)
         if trial.affects_all:

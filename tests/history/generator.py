@@ -30,6 +30,8 @@ SCENARIOS = [
     (0.5, "users", "create_user create_view grant change_role|create_user change_role"),
     (1, "views", f"create_tag {MOVE}|rename_column create_view create_user grant {MOVE}"),
     (0.5, "views", "create_view rename_column create_branch rename_column @update"),
+    (1, "views", f"create_materialized_view {WRITE} {EDIT}|{LIMIT} seal expire {WRITE}"),
+    (0.4, "erasure", f"create_materialized_view {WRITE} seal create_tag erase {WRITE}"),
     (1.5, "feed", f"follow {MOVE} insert|update resume"),
     (0.5, "feed", "follow drop create|undrop insert resume"),
     (1, "history", f"create_tag update|delete {MOVE}|drop undrop restore_table|clone"),

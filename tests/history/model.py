@@ -9,6 +9,8 @@ from dataclasses import dataclass, field, replace
 from datetime import date
 
 MAIN = "main"
+# The name of the materialized view. The catalog lists it as a table.
+MATERIALIZED = "m"
 # The ID of a table's first column. Steps select rows by it, and it is usually the key.
 FIRST = 0
 # What a generated number adds to its source. No step writes one so large.

@@ -62,6 +62,22 @@ def view(cell: Cell, table: Table):
 
 
 @feature
+def materialized_view(cell: Cell, table: Table):
+    """It keeps its rows until a refresh, whatever the change does to its source."""
+    table = alter_if(cell.is_change_first, cell, table)
+    views = create_views(cell, table, None, ["materialized"])
+    if not cell.is_change_first:
+        before, table = table, alter_under(cell, table, views)
+        for view in views:
+            check_view(cell, view, before, None, None)
+    for step in (lambda it: it, cell.write):
+        table = step(table)
+        for view in views:
+            cell.sql(f"REFRESH MATERIALIZED VIEW {view.name}")
+            check_view(cell, view, table, None, None)
+
+
+@feature
 def restricted_user(cell: Cell, table: Table):
     """A grant on a view or a table follows it. One on a schema ends where the table leaves that."""
     cell.sql(f"GRANT SELECT ON {table} TO {CLERK.name}")

@@ -18,7 +18,7 @@ HIDES = {
     TEXT: ("{} LIKE '%25%'", lambda it: "25" in it),
     DATE: ("{} = DATE '2020-01-26'", lambda it: it == "2020-01-26"),
 }
-# `query` is not a simple view, and `projection` has no filter.
+# `query` is not a simple view, and `projection` has no filter. `materialized` stores a `query`.
 KINDS = ["query", "filter", "projection"]
 
 
@@ -34,9 +34,13 @@ class View:
     def computes(self) -> bool:
         return self.kind != "projection"
 
+    @property
+    def noun(self) -> str:
+        return "MATERIALIZED VIEW" if self.kind == "materialized" else "VIEW"
+
     def definition(self) -> str:
-        column = self.table.get(self.subject)
-        text = f"SELECT {'DISTINCT ' * (self.kind == 'query')}seq, {column.name}, visits"
+        column, is_distinct = self.table.get(self.subject), self.kind in ("query", "materialized")
+        text = f"SELECT {'DISTINCT ' * is_distinct}seq, {column.name}, visits"
         text += f" FROM {self.table}"
         text += f" WHERE ({HIDES[column.type][0].format(column.name)}) IS NOT TRUE" * self.computes
         return text + " WITH REDACTION (visits NULL)" * (self.kind == "filter")
@@ -54,14 +58,14 @@ class View:
         return ["seq", self.subject, "visits"]
 
 
-def create_views(cell: Cell, table: Table, user: User | None) -> list[View]:
+def create_views(cell: Cell, table: Table, user: User | None, kinds=KINDS) -> list[View]:
     """Without the change's column, they use the one that has taken its name, or else `d`."""
     namesakes = (it.id for it in table.columns if it.name == cell.change.subject)
     subject = cell.change.subject if table.get(cell.change.subject) else next(namesakes, "d")
-    views = [View(f"{cell.tag}_{kind}", kind, table, subject) for kind in KINDS]
+    views = [View(f"{cell.tag}_{kind}", kind, table, subject) for kind in kinds]
     for view in views:
-        cell.sql(f"CREATE VIEW {view.name} AS {view.definition()}")
-        cell.cleanup.append(f"DROP VIEW IF EXISTS {view.name}")
+        cell.sql(f"CREATE {view.noun} {view.name} AS {view.definition()}")
+        cell.cleanup.append(f"DROP {view.noun} IF EXISTS {view.name}")
         if user:
             cell.sql(f"GRANT SELECT ON {view.name} TO {user.name}")
     return views
@@ -74,7 +78,7 @@ def alter_under(cell: Cell, table: Table, views: list[View]) -> Table:
         old, new = table.get(view.subject), after.get(view.subject)
         if listed := refusals.of_change_under_view(old, new, rewrites, view.computes):
             cell.alter(table, listed=listed)
-            cell.sql(f"DROP VIEW {view.name}")
+            cell.sql(f"DROP {view.noun} {view.name}")
             views.remove(view)
     return cell.alter(table)
 

@@ -23,13 +23,18 @@ OTHER_OBJECTS = r"""
         (1, E'tab\t, line\n, \\ and é', '\x00ff', ARRAY['a,b', NULL], '2024-01-05 10:00+02', 0.1),
         (2, DEFAULT, NULL, NULL, NULL, 'NaN');
     CREATE VIEW a_count AS SELECT count(*) AS n FROM analytics.paid_orders"""
-RELATIONS = """SELECT quote_ident(table_schema) || '.' || quote_ident(table_name)
-    FROM information_schema.tables WHERE table_schema IN ('public', 'analytics')"""
+TOTALS = "SELECT customer_id, sum(amount) FROM analytics.orders GROUP BY 1"
+# PostgreSQL's `information_schema` omits materialized views.
+LISTED = "table_schema IN ('public', 'analytics') AND table_name <> 'order_totals'"
+RELATIONS = f"""SELECT quote_ident(table_schema) || '.' || quote_ident(table_name)
+    FROM information_schema.tables WHERE {LISTED}"""
 DEFINITIONS = [
     RELATIONS,
-    """SELECT table_name, column_name, data_type, is_nullable FROM information_schema.columns
-        WHERE table_schema IN ('public', 'analytics')""",
+    f"""SELECT table_name, column_name, data_type, is_nullable FROM information_schema.columns
+        WHERE {LISTED}""",
     "SELECT indexname FROM pg_indexes WHERE schemaname = 'public'",
+    "SELECT schemaname, matviewname, hasindexes, ispopulated FROM pg_matviews",
+    "SELECT * FROM analytics.order_totals",
     "SELECT obj_description('analytics.revenue'::regclass, 'pg_class')",
     """INSERT INTO "MixedCase" (id) VALUES (3) RETURNING "order" """,
 ]
@@ -66,6 +71,7 @@ def check_dbt_build(dbt, url, directory):
     # Nothing reads dbt's JSON artifacts here.
     run_dbt(dbt, copy_project(directory), url, "build", "--no-write-json")
     assert rows(url, "SELECT * FROM analytics.revenue") == [(1, "Ada", 19.75, 2)]
+    assert rows(url, "SELECT * FROM analytics.order_totals") == rows(url, TOTALS)
     for table in ("orders_by_append", "orders_by_delete_insert", "orders_by_merge"):
         assert rows(url, f"SELECT id FROM analytics.{table}") == [(10,), (11,), (12,)]
     for table in ("customer_history", "order_history"):

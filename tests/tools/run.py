@@ -14,7 +14,7 @@ sys.path.append(str(Path(__file__).parent.with_name("import")))
 
 import catalogs
 import libraries
-from quick import check_pg_dump, copy_project, grant_revenue, rows, run_dbt
+from quick import TOTALS, check_pg_dump, copy_project, grant_revenue, rows, run_dbt
 from servers import Node
 
 
@@ -36,6 +36,7 @@ def check_dbt(urls, directory):
         return rows(next(urls), f"SELECT {columns} FROM analytics.{table}")
 
     assert analytics("customer_id, total", "revenue") == [(1, 19.75), (2, 1.0), (3, 40.0)]
+    assert analytics("*", "order_totals") == rows(next(urls), TOTALS)
     paid = [(order, "paid") for order in range(10, 14)]
     assert analytics("id, status", "orders_by_merge") == paid
     assert analytics("id, status", "orders_by_delete_insert") == paid

@@ -53,6 +53,11 @@ mod slow {
     }
 
     #[test]
+    fn materialized_views_of_generated_queries_agree_with_postgresql() {
+        super::run("materialized.py", &[]);
+    }
+
+    #[test]
     fn every_construct_agrees_with_postgresql_for_every_type_of_column() {
         super::run("constructs.py", &[]);
     }

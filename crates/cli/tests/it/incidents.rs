@@ -35,6 +35,16 @@ mod slow {
     }
 
     #[test]
+    fn materialized_views() {
+        pytest(&["test_materialized_views.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn random_views() {
+        pytest(&["test_random_views.py", "-k", "not quick"]);
+    }
+
+    #[test]
     fn backups() {
         pytest(&["test_backups.py", "-k", "not quick"]);
     }

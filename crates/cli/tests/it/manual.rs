@@ -131,6 +131,7 @@ fn the_guides_that_need_a_server_run() {
         "docs/guides/table-design.md",
         "docs/guides/clustering.md",
         "docs/guides/views.md",
+        "docs/guides/materialized-views.md",
         "docs/guides/time-travel.md",
         "docs/guides/clones-and-branches.md",
         "docs/guides/change-feed.md",
