@@ -42,6 +42,8 @@ These take many minutes and run only when named; with `all` they write the whole
   ingest       loading CSV against DuckDB; importing and following PostgreSQL and MariaDB
   backup       backup and restore against a file copy
   writes       statements on a whole table against DuckDB
+  refresh      materialized views after 1,000 changes against PostgreSQL
+  refresh-appends  appends beside ten materialized views
   history      cloning, queries on a clone and AS OF, the lag of the change feed, erasure
   events       reopen and the following, each of which also runs alone:
     events-append       appends on three nodes against etcd and NATS JetStream, whose

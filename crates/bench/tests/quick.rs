@@ -118,6 +118,13 @@ mod slow {
     }
 
     #[test]
+    fn materialized_views_have_a_verdict_for_each_goal() {
+        let text = quick("refresh") + &quick("refresh-appends");
+        let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();
+        assert_eq!(verdicts, 3, "{text}");
+    }
+
+    #[test]
     fn ingest_has_a_verdict_for_each_goal_or_says_what_is_not_installed() {
         let text = quick("ingest");
         let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();

@@ -11,6 +11,7 @@ mod events;
 mod history;
 mod ingest;
 mod large;
+mod materialized;
 mod pgbench;
 mod planning;
 mod points;
@@ -82,6 +83,8 @@ pub(crate) enum Benchmark {
     Backup,
     History,
     Writes,
+    Refresh,
+    RefreshAppends,
     Events(Part),
 }
 
@@ -139,6 +142,8 @@ impl Benchmark {
             Self::Backup => "backup",
             Self::History => "history",
             Self::Writes => "writes",
+            Self::Refresh => "refresh",
+            Self::RefreshAppends => "refresh-appends",
             Self::Events(part) => part.name(),
         }
     }
@@ -161,6 +166,8 @@ impl Benchmark {
             Self::Backup,
             Self::History,
             Self::Writes,
+            Self::Refresh,
+            Self::RefreshAppends,
         ];
         Self::ALL
             .into_iter()
@@ -200,6 +207,8 @@ impl Benchmark {
             Self::Backup => backup::run(harness),
             Self::History => history::run(harness),
             Self::Writes => writes::run(harness),
+            Self::Refresh => materialized::refresh(harness),
+            Self::RefreshAppends => materialized::appends(harness),
             Self::Events(part) => part.run(harness),
         }
     }
