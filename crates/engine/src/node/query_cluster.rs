@@ -114,7 +114,15 @@ impl Cluster for QueryCluster {
         at: LogIndex,
         applied: LogIndex,
     ) -> BoxFuture<'static, Result<Box<dyn Any + Send>, String>> {
-        let inventory = self.parts.upgrade().map(|parts| Arc::clone(&parts.replica.inventory));
+        let parts = self.parts.upgrade();
+        // Its coordinator would wait for it with each query.
+        let is_cut_off = parts.as_ref().is_some_and(|it| {
+            it.replica.cx.applied() < applied && !it.replica.membership.has_leader()
+        });
+        if is_cut_off {
+            return Box::pin(async { Err("it is behind, and has no leader".to_owned()) });
+        }
+        let inventory = parts.map(|parts| Arc::clone(&parts.replica.inventory));
         let hold = async move {
             let inventory = inventory.ok_or(alluvium_raft::Error::Shutdown)?;
             inventory.cx.check_trusted()?;
