@@ -10,6 +10,8 @@ import pytest
 from support import Server, wait_for
 
 PASSWORD = "a-long-password"
+INTERNAL_COLUMNS = """_alluvium_group bytea NOT NULL, _alluvium_serial bigint NOT NULL,
+    _alluvium_state bytea, PRIMARY KEY (_alluvium_group, _alluvium_serial)"""
 LATEST = "SELECT DISTINCT ON (account) account, amount FROM events ORDER BY account, id DESC"
 BALANCES = "SELECT account, sum(amount) AS balance FROM events GROUP BY account"
 
@@ -120,6 +122,8 @@ def test_quick_a_view_follows_its_source_and_a_reader_waits_for_its_write(db):
         ("CREATE MATERIALIZED VIEW balances AS SELECT 1", "42P07"),
         ("CREATE MATERIALIZED VIEW other AS SELECT 1 / (amount - 5) FROM events", "22012"),
         ("CREATE MATERIALIZED VIEW other AS SELECT * FROM system.files", "0A000"),
+        ("CREATE MATERIALIZED VIEW other AS SELECT * FROM files", "0A000"),
+        (f"CREATE TEMP TABLE other (n int, {INTERNAL_COLUMNS})", "22023"),
         ("CREATE MATERIALIZED VIEW other AS SELECT * FROM events AS OF 5", "0A000"),
         ("CREATE MATERIALIZED VIEW other WITH (refresh = '1 ms') AS SELECT 1", "42601"),
         ("SELECT wait_for_view('balances', 1), * FROM balances", "0A000"),
@@ -135,6 +139,7 @@ def test_refusals_change_nothing(shared, statement, sqlstate):
 def shared():
     with Server("--dialect=postgresql") as node, node.connect() as db:
         fill(db)
+        run(db, "CREATE VIEW files AS SELECT * FROM system.files")
         yield db
 
 
@@ -281,6 +286,87 @@ def test_a_branch_evaluates_the_query_and_a_merge_reaches_the_view(node, db):
     assert balances(db) == {"ada": 15, "eve": 1}
 
 
+def test_a_branch_keeps_the_zone_the_name_and_the_columns_of_a_view(node, db):
+    run(db, "CREATE TABLE visits AS SELECT TIMESTAMPTZ '2026-01-01 23:30+00' AS at")
+    run(db, "SET TIME ZONE 'Asia/Tokyo'; CREATE MATERIALIZED VIEW days AS SELECT at::date FROM visits")
+    run(db, "CREATE VIEW names AS SELECT account FROM balances; CREATE BRANCH trial")
+    with node.connect(options="-c alluvium.branch=trial") as branch:
+        assert run(branch, "SELECT * FROM days") == run(db, "SELECT * FROM days")
+        for statement in ["CREATE TABLE days (n int)", "ALTER TABLE events RENAME amount TO n"]:
+            assert refusal(branch, statement) == "42P07"
+        with pytest.raises(psycopg.Error, match="no simple view of materialized view"):
+            run(branch, "SELECT * FROM names")
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT id, n FROM events LEFT JOIN LATERAL unnest(ARRAY[amount, id]) n ON true",
+        "SELECT id FROM events e WHERE EXISTS (SELECT FROM events WHERE id = e.amount)",
+        "WITH w AS (SELECT id, amount FROM events) SELECT a.id FROM w a JOIN w b ON a.amount = b.id",
+    ],
+)
+def test_a_plan_that_reads_a_table_twice_is_incremental(db, query):
+    run(db, f"CREATE MATERIALIZED VIEW twice AS {query}; INSERT INTO events VALUES (5, 'eve', 1)")
+    run(db, "DELETE FROM events WHERE id = 3; REFRESH MATERIALIZED VIEW twice")
+    assert Counter(run(db, "SELECT * FROM twice")) == Counter(run(db, query))
+    assert status(db, "last_method", "twice") == ("incremental",)
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT max({0}) = '25 hours' FROM events GROUP BY account",
+        "SELECT count(*) FROM events GROUP BY {0}",
+        "SELECT count(*) OVER (PARTITION BY {0}) FROM events",
+        "SELECT DISTINCT ON (account) id FROM events ORDER BY account, {0} DESC",
+    ],
+)
+def test_a_day_equals_24_hours(db, query):
+    query = query.format("make_interval(days => (id = 1)::int, hours => amount)")
+    run(db, "UPDATE events SET amount = 0 WHERE id = 1")
+    run(db, f"CREATE MATERIALIZED VIEW spans (x) AS {query}")
+    run(db, "INSERT INTO events VALUES (4, 'ada', 25), (5, 'bob', 24); REFRESH MATERIALIZED VIEW spans")
+    assert Counter(run(db, "SELECT * FROM spans")) == Counter(run(db, query))
+
+
+def test_slow_views_delay_no_erasure_and_end_with_their_drop(node, db):
+    run(db, "CREATE TABLE pauses AS SELECT 0 AS seconds")
+    for name in ("one", "two"):
+        query = "SELECT pg_sleep(seconds)::text FROM pauses"
+        run(db, f"CREATE MATERIALIZED VIEW {name} WITH (refresh = '1 second') AS {query}")
+    run(db, "INSERT INTO pauses VALUES (3600)")
+    running = "SELECT count(*) - 1 FROM system.queries"
+    wait_for(lambda: value(db, running), 2)
+    node.cli("erase", "events", "--key", "3")
+    assert balances(db) == {"ada": 15}
+    run(db, "DROP MATERIALIZED VIEW one, two")
+    wait_for(lambda: value(db, running), 0)
+
+
+def test_a_view_over_busy_views_gets_its_turn(db):
+    names, every = [f"busy{it}" for it in range(4)], "WITH (refresh = '1 second')"
+    for name in names:
+        run(db, f"CREATE MATERIALIZED VIEW {name} {every} AS SELECT pg_sleep(1)::text")
+    run(db, f"CREATE MATERIALIZED VIEW above {every} AS SELECT id FROM events, {', '.join(names)}")
+    run(db, "INSERT INTO events VALUES (4, 'eve', 1)")
+    wait_for(lambda: value(db, "SELECT max(id) FROM above"), 4)
+
+
+def test_a_source_view_is_replaced_and_refreshed_in_one_transaction(db):
+    run(db, "CREATE VIEW open AS SELECT id FROM events WHERE id > 2")
+    run(db, "CREATE MATERIALIZED VIEW ids AS SELECT * FROM open; BEGIN")
+    run(db, "CREATE OR REPLACE VIEW open AS SELECT id FROM events WHERE id < 2")
+    assert run(db, "REFRESH MATERIALIZED VIEW ids; COMMIT; SELECT * FROM ids") == [(1,)]
+
+
+def test_a_source_without_a_change_feed_gets_a_notice(db):
+    run(db, "CREATE TABLE audit (_change text)")
+    with notices(db) as found:
+        run(db, "CREATE MATERIALIZED VIEW kinds AS SELECT count(*) FROM audit")
+    assert "no change feed" in found[0]
+
+
 def test_a_replaced_source_view_rebuilds_the_view_without_its_history(node, db):
     run(db, "CREATE VIEW open AS SELECT id, account FROM events; CREATE MATERIALIZED VIEW names AS SELECT * FROM open")
     run(db, "INSERT INTO events VALUES (4, 'eve', 1); REFRESH MATERIALIZED VIEW names")
@@ -384,6 +470,7 @@ def test_a_grant_on_a_view_opens_no_source(serve):
         ]:
             assert refusal(guest, statement) == "42501", statement
         node.sql("REVOKE writer FROM maker")
+        assert status(guest, "is_failing, last_error") == (True, None)
         for source in ["balances", "changes('balances', 0)", "balances WHERE account = 'ada'"]:
             assert refusal(guest, f"SELECT count(*) FROM {source}") == "55000"
 

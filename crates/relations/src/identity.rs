@@ -72,7 +72,7 @@ pub fn table_at(
 /// Returns the error for a materialized view whose owner cannot run its query.
 #[must_use]
 pub fn owner_lost(view: &DatasetName) -> Error {
-    let reason = "its owner was dropped, or may no longer read what it reads".to_owned();
+    let reason = catalog::OWNER_LOST.to_owned();
     Error::ViewBroken { view: view.to_string(), reason }
 }
 

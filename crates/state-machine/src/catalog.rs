@@ -91,10 +91,9 @@ pub use lineage::{
 };
 pub use locks::{leases, locked_until};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
-pub(crate) use materialized::named_on_main;
 pub use materialized::{
-    MaterializedView, holding_view, materialized_definition, materialized_over, materialized_view,
-    materialized_views, may_read_sources, owner_rights,
+    MaterializedView, OWNER_LOST, holding_view, materialized_definition, materialized_over,
+    materialized_view, materialized_views, may_read_sources, named_on_main, owner_rights,
 };
 pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
 use named::by_name;

@@ -1,9 +1,9 @@
 //! The `refresh` job: refreshes the materialized views that have an interval, and rebuilds those that
 //! an erasure or a replaced view has reached.
 //!
-//! Views run side by side, so a slow or failing one holds up only those that read it.
+//! Rebuilds have their own slots, so that no scheduled refresh delays an erasure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use alluvium_state_machine::catalog::{self, MaterializedView};
@@ -19,7 +19,7 @@ use crate::job_runner::{Job, Periodic};
 use crate::sql::query::SqlExecutor;
 
 const EVERY: Duration = Duration::from_millis(100);
-/// Each takes a query slot, and clients need some too.
+/// The most refreshes at a time, and the most rebuilds. Each takes a query slot from the clients.
 const RUNNING_MAX: usize = 2;
 /// A view rests at least this many times as long as its refresh took.
 const REST_FACTOR: u64 = 1;
@@ -44,23 +44,23 @@ impl Periodic for RefreshJob {
     }
 
     async fn run(&mut self, executor: &SqlExecutor) -> Result<(), Error> {
-        let (cx, mut steps, mut running) = (&executor.cx, FuturesUnordered::new(), BTreeSet::new());
+        let (cx, mut steps, mut running) = (&executor.cx, FuturesUnordered::new(), BTreeMap::new());
         let now_ms = || cx.clock.monotonic_ns() / 1_000_000;
         let mut outcome = Ok(());
         loop {
             let may_begin = cx.leads() && !cx.is_stopping() && outcome.is_ok();
-            if may_begin && running.len() < RUNNING_MAX {
-                self.resting.retain(|_, until_ms| now_ms() < *until_ms);
-                for view in
-                    self.due(executor, &running)?.into_iter().take(RUNNING_MAX - running.len())
-                {
-                    running.insert(view.key());
-                    let begun_ms = now_ms();
-                    steps.push(async move {
-                        let done = cx.unless_stopping(Box::pin(step(executor, &view))).await;
-                        (view, begun_ms, done)
-                    });
+            self.resting.retain(|_, until_ms| now_ms() < *until_ms);
+            for view in if may_begin { self.due(executor, &running)? } else { Vec::new() } {
+                let is_rebuild = view.progress.rebuild.is_some();
+                if RUNNING_MAX <= running.values().filter(|it| **it == is_rebuild).count() {
+                    continue;
                 }
+                running.insert(view.key(), is_rebuild);
+                let begun_ms = now_ms();
+                steps.push(async move {
+                    let done = cx.unless_stopping(Box::pin(unless_obsolete(executor, &view))).await;
+                    (view, begun_ms, done)
+                });
             }
             if steps.is_empty() {
                 return outcome;
@@ -99,15 +99,16 @@ fn is_conflict(error: &Error) -> bool {
 }
 
 impl RefreshJob {
-    /// Returns the views that can take a step now. None of them reads another, or one that is running.
+    /// Returns the views that can take a step now, from the one that has waited longest.
     fn due(
         &self,
         executor: &SqlExecutor,
-        running: &BTreeSet<DatasetKey>,
+        running: &BTreeMap<DatasetKey, bool>,
     ) -> Result<Vec<MaterializedView>, Error> {
         let (metadata, now_ms) = (executor.cx.view(), executor.cx.clock.wall_ms());
         let is_paused = catalog::is_paused(metadata, Job::Refresh.name())?;
-        let (mut busy, mut due) = (running.clone(), Vec::new());
+        // The index of the last refresh of each view that is running or due.
+        let (mut busy, mut due) = (BTreeMap::new(), Vec::new());
         for view in catalog::materialized_views(metadata)? {
             let MaterializedView { definition, progress, .. } = &view;
             let (is_volatile, last_ms) =
@@ -122,17 +123,34 @@ impl RefreshJob {
                 }
                 Some(_) | None => false,
             };
-            let waits = definition.tables.iter().any(|it| busy.contains(it));
-            if is_due
-                && !waits
-                && !self.resting.contains_key(&view.key())
-                && busy.insert(view.key())
-            {
-                due.push((progress.rebuild.is_none(), last_ms, view));
+            // Each source gets one turn first, so busy ones cannot starve it.
+            let is_ahead = |it| busy.get(it).is_some_and(|at| *at < progress.changed_at);
+            let waits = progress.rebuild.is_none() && definition.tables.iter().any(is_ahead);
+            let is_running = running.contains_key(&view.key());
+            let is_due = is_due && !is_running && !self.resting.contains_key(&view.key());
+            if is_running || is_due {
+                busy.insert(view.key(), progress.changed_at);
+            }
+            if is_due && !waits {
+                due.push((last_ms, view));
             }
         }
-        due.sort_by_key(|it| (it.0, it.1));
-        Ok(due.into_iter().map(|it| it.2).collect())
+        due.sort_by_key(|it| it.0);
+        Ok(due.into_iter().map(|it| it.1).collect())
+    }
+}
+
+/// Cancels a [`step`] once it can only conflict: its view was dropped, refreshed or marked for a rebuild.
+async fn unless_obsolete(executor: &SqlExecutor, view: &MaterializedView) -> Result<bool, Error> {
+    let mut step = Box::pin(step(executor, view));
+    loop {
+        if let Ok(done) = tokio::time::timeout(EVERY, &mut step).await {
+            return done;
+        }
+        let present = catalog::materialized_view(executor.cx.view(), view.key())?;
+        if present.is_none_or(|it| it.progress.changed_at != view.progress.changed_at) {
+            return Ok(true);
+        }
     }
 }
 

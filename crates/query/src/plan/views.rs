@@ -85,8 +85,10 @@ impl Planner {
         };
         let rights = rights.ok_or_else(|| broken("its owner was dropped".to_owned()))?;
         let is_open = is_own || scope.can_read_all();
-        let (mode, plan) =
-            Box::pin(self.plan_stored((&record, rights, is_open), (scope, at), budget)).await;
+        // On a branch, a materialized view has the values that it would store.
+        let is_stored = catalog::named_on_main(scope.sources.view.as_ref(), &name)?.is_some();
+        let stored = (&record, rights, is_open && (is_own || !is_stored));
+        let (mode, plan) = Box::pin(self.plan_stored(stored, (scope, at), budget)).await;
         // After a rename in between, the name of a source may have meant another table.
         let current = catalog::query_view(scope.sources.view.as_ref(), &name)?;
         let current = current.ok_or_else(|| broken("it was dropped or renamed".to_owned()))?;

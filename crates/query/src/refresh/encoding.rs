@@ -31,12 +31,14 @@ pub(super) fn batch_of(columns: Vec<ArrayRef>) -> PlanResult<RecordBatch> {
 }
 
 /// Returns whether two values of a type can be equal and differ in their bytes.
-pub(super) fn has_floats(data_type: &DataType) -> bool {
+pub(super) fn is_ambiguous(data_type: &DataType) -> bool {
     match data_type {
         DataType::List(it) | DataType::LargeList(it) | DataType::FixedSizeList(it, _) => {
-            has_floats(it.data_type())
+            is_ambiguous(it.data_type())
         }
-        DataType::Struct(fields) => fields.iter().any(|it| has_floats(it.data_type())),
+        DataType::Struct(fields) => fields.iter().any(|it| is_ambiguous(it.data_type())),
+        // One day equals 24 hours.
+        DataType::Interval(_) => true,
         other => other.is_floating() || other.is_nested(),
     }
 }
@@ -58,8 +60,8 @@ pub(super) fn row_hashes(columns: &[ArrayRef], rows: usize) -> PlanResult<Vec<u1
     Ok(encoded.iter().map(|row| xxh3_128(row.data())).collect())
 }
 
-/// Returns a hash of each row. Rows that SQL groups together have the same, and with floats some
-/// others do too.
+/// Returns a hash of each row. Rows that SQL groups together have the same, and with ambiguous
+/// types some others do too.
 pub(super) fn group_hashes(columns: &[ArrayRef], rows: usize) -> PlanResult<Vec<u128>> {
     let mut comparable = Vec::new();
     for column in columns {
@@ -69,7 +71,7 @@ pub(super) fn group_hashes(columns: &[ArrayRef], rows: usize) -> PlanResult<Vec<
             let canonical = |it: f64| if it.is_nan() { f64::NAN } else { it + 0.0 };
             let doubles: Float64Array = doubles.as_primitive::<Float64Type>().unary(canonical);
             comparable.push(Arc::new(doubles) as ArrayRef);
-        } else if !has_floats(column.data_type()) {
+        } else if !is_ambiguous(column.data_type()) {
             comparable.push(Arc::clone(column));
         }
     }

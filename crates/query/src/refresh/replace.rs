@@ -22,7 +22,7 @@ use alluvium_types::LogIndex;
 
 use super::delta::weights;
 use super::encoding::{
-    batch_of, group_hashes, has_floats, parsed_hashes, parsed_states, row_hashes, states,
+    batch_of, group_hashes, is_ambiguous, parsed_hashes, parsed_states, row_hashes, states,
     stored_hashes,
 };
 use super::merge::{First, Members, Parts, first};
@@ -211,7 +211,7 @@ impl Run<'_> {
             return Ok(Replacement::default());
         }
         let stored = self.stored(view, affected.keys().copied().collect()).await?;
-        let are_exact = |all: &[ArrayRef]| !all.iter().any(|it| has_floats(it.data_type()));
+        let are_exact = |all: &[ArrayRef]| !all.iter().any(|it| is_ambiguous(it.data_type()));
         let Outcome { unchanged, merged, unknown } = match &groups.merge {
             Some(Merge::Add(_)) if are_exact(&keys) => {
                 let parts = Parts { results: state, weights: weights(&change).to_vec() };
@@ -227,7 +227,7 @@ impl Run<'_> {
         };
         let mut results = Vec::from_iter(merged);
         if !unknown.is_empty() {
-            // With floats, several keys can have the same hash, which then selects them all.
+            // With ambiguous types, several keys can have the same hash, which then selects them all.
             let values = take_all(&keys, &unknown)?;
             let input = self.matching(&groups.input, &groups.keys, &values, Side::After).await?;
             results.push(groups.op.clone().over([input]));

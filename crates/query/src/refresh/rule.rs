@@ -2,6 +2,7 @@
 
 use datafusion::arrow::ARROW_VERSION;
 use datafusion::arrow::compute::SortOptions;
+use datafusion::arrow::datatypes::DataType;
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -80,7 +81,9 @@ impl Rule {
         let groups = Groups::of(above, rel, keys, columns);
         match (&groups.op, groups.keys.is_empty() && groups.merge.is_none()) {
             (Op::Window(_), true) => Self::Full("its window functions have no common PARTITION BY"),
-            (_, true) => Self::Full("it aggregates all rows by more than count, sum, min and max"),
+            (_, true) => Self::Full(
+                "it aggregates all rows by more than count, min, max and sums of exact numbers",
+            ),
             (_, false) => {
                 *root = groups.result(groups.op.clone().over([groups.input.clone()]));
                 Self::Groups(Box::new(groups))
@@ -242,7 +245,7 @@ fn make_repeatable(plan: &mut Rel, columns: &Columns, read: &ColumnSet) -> Optio
                     let ties = input.iter().filter(|it| read.contains(it));
                     call.add_order(&Vec::from_iter(ties.map(|it| ((*it).into(), Order::ASCENDING))));
                 }
-                _ => found = Some("a subquery has an aggregate or a window function that depends on the order of rows"),
+                _ => found = Some("a subquery returns one value, or has a function that depends on the order of rows"),
             }
         }
     });
@@ -257,6 +260,7 @@ fn accumulators(aggregate: &mut Aggregate, columns: &mut Columns) -> Option<Vec<
         let data_type = columns[*id].sql_type.data_type();
         all.push(match call.name.as_str() {
             _ if call.is_distinct || data_type.is_nested() => return None,
+            _ if matches!(data_type, DataType::Interval(_)) => return None,
             "count" => Accumulator::Count,
             "min" => Accumulator::Extreme { is_max: false },
             "max" => Accumulator::Extreme { is_max: true },

@@ -96,7 +96,7 @@ impl<'a> Run<'a> {
             bind_query(query, &mut catalog, options).map_err(lower::from_binder)?;
         let plan = catalog.plan(&root, &columns)?;
         let is_volatile = sources::is_volatile(&plan, state)?;
-        let rule = match sources::obstacle(&root, &catalog)? {
+        let rule = match sources::obstacle(&root, &catalog) {
             Some(reason) => Rule::Full(reason),
             None if is_volatile => Rule::Full("it calls a function that is not immutable"),
             None => Rule::of(&mut root, &mut columns),

@@ -11,7 +11,7 @@ use datafusion::execution::context::SessionState;
 use datafusion::functions_table::generate_series::GenerateSeriesTable;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
-use alluvium_relations::changes::{ChangesTable, changes_of};
+use alluvium_relations::changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN, ChangesTable, changes_of};
 use alluvium_relations::lower::{SessionCatalog, whole_table};
 use alluvium_relations::search::functions::SearchTable;
 use alluvium_relations::view::ViewTable;
@@ -19,7 +19,6 @@ use alluvium_relations::view::query::QueryViewTable;
 use alluvium_relations::{schemas, view_sources};
 use alluvium_scan::table::DatasetTable;
 use alluvium_semantics::error::{Error, unsupported};
-use alluvium_sql::syntax::SYSTEM;
 use alluvium_sql::{Op, Rel};
 use alluvium_state_machine::catalog::{self, TableChange};
 use alluvium_types::LogIndex;
@@ -65,29 +64,28 @@ fn tables_of(root: &Rel) -> Vec<usize> {
 }
 
 /// Returns why the changes of a plan's tables cannot be read, if they cannot.
-pub(super) fn obstacle(
-    root: &Rel,
-    catalog: &SessionCatalog<'_>,
-) -> PlanResult<Option<&'static str>> {
+pub(super) fn obstacle(root: &Rel, catalog: &SessionCatalog<'_>) -> Option<&'static str> {
     let mut found = None;
     for id in tables_of(root) {
         let table = unwrapped(catalog.provider(id));
-        found = match catalog.origin(id).name() {
-            // They show keys and bounds of rows, where no erasure would reach them.
-            Some((SYSTEM, _)) => {
-                return Err(unsupported("a system table in a materialized view").into());
+        let is_of_feed = |name| table.schema().index_of(name).is_ok();
+        found = match stored(&table) {
+            Some(_) if [CHANGE_INDEX_COLUMN, CHANGE_COLUMN].into_iter().any(is_of_feed) => {
+                Some("a source has a column _index or _change, and so no change feed")
             }
-            _ if stored(&table).is_some() || table.is::<GenerateSeriesTable>() => found,
+            Some(_) => found,
+            _ if table.is::<GenerateSeriesTable>() => found,
             _ if table.is::<QueryViewTable>() => Some(
                 "it reads a view that does more than select columns and rows; materialize that too",
             ),
             _ => Some("it reads a table function or a catalog"),
         };
     }
-    Ok(found)
+    found
 }
 
-/// Returns whether the result of a plan can change while its tables do not.
+/// Returns whether the result of a plan can change while its tables do not. Refuses a system table:
+/// those show keys and bounds of rows, where no erasure would reach them.
 pub(super) fn is_volatile(plan: &LogicalPlan, state: &SessionState) -> PlanResult<bool> {
     let mut found = false;
     plan.apply_with_subqueries(|node| {
@@ -107,6 +105,9 @@ fn varies(expr: &Expr) -> PlanResult<bool> {
 }
 
 fn is_volatile_table(table: &Provider, state: &SessionState) -> PlanResult<bool> {
+    if alluvium_system_tables::system::is_system_table(table.as_ref()) {
+        return Err(unsupported("a system table in a materialized view").into());
+    }
     if let Some(view) = table.downcast_ref::<QueryViewTable>() {
         return is_volatile(&view.plan, state);
     }

@@ -72,8 +72,9 @@ impl Planner {
             return Err(unsupported("a temporary materialized view"));
         }
         self.rewrite_view_dates(&mut query, scope).await?;
-        let (view, result) =
-            self.stored_view(&name, &[], renamed(query, &columns), scope, memory_bytes).await?;
+        let (view, result) = self
+            .stored_view(&name, &[], renamed(query, &name, &columns), scope, memory_bytes)
+            .await?;
         let notice =
             Box::pin(self.full_refresh_reason(&view, scope, memory_bytes)).await?.map(|reason| {
                 format!(
@@ -99,13 +100,14 @@ impl Planner {
 }
 
 /// Gives the columns of a query their names in its text, which a dump then has too.
-fn renamed(mut query: Query, columns: &[Ident]) -> Query {
+fn renamed(mut query: Query, view: &str, columns: &[Ident]) -> Query {
     if columns.is_empty() {
         return query;
     }
     super::create_table::name_calls(&mut query);
     let names = Fragment::list(columns.iter().map(|it| Fragment::name(&normalized(it))));
-    let mut outer = compose("SELECT * FROM (SELECT 1) AS v ({})", [names]).into_query();
+    let mut outer =
+        compose("SELECT * FROM (SELECT 1) AS {} ({})", [Fragment::name(view), names]).into_query();
     if let SetExpr::Select(select) = outer.body.as_mut()
         && let TableFactor::Derived { subquery, .. } = &mut select.from[0].relation
     {

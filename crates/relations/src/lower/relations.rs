@@ -212,7 +212,14 @@ impl<'a> Relations<'a> {
                 return self.renamed(self.work_tables.borrow()[id].clone(), columns);
             }
             Op::Recursive { id, is_all } => return self.recursive(rel, *id, *is_all),
-            Op::Join(kind, on) => return self.join(*kind, [copied(0)?, copied(1)?], on),
+            Op::Join(kind, on) => {
+                // The right side may have a copy of the left one that scans other tables.
+                let (left, ids) = (copied(0)?, rel.inputs[0].columns());
+                let names = Vec::from_iter(ids.into_iter().map(|id| (id, self.column(id))));
+                let right = copied(1)?;
+                self.scanned.borrow_mut().extend(names);
+                return self.join(*kind, [left, right], on);
+            }
             Op::Intersect { is_all, keys } => {
                 return self.by_keys(Builder::intersect(copied(0)?, copied(1)?, *is_all)?, keys);
             }

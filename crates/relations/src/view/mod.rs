@@ -255,6 +255,11 @@ fn base_table(
 ) -> Result<Result<DatasetAt, String>, Error> {
     let over = definition.base.as_str();
     let key = catalog::view_source(scope.sources.view.as_ref(), &definition.base)?;
+    if key.is_none()
+        && catalog::named_on_main(scope.sources.view.as_ref(), &definition.base)?.is_some()
+    {
+        return Ok(Err(format!("a branch has no simple view of materialized view {over:?}")));
+    }
     let table = key.map(|key| source_at(key, Some(definition.base.clone()), at, scope));
     let missing = || format!("table {over:?} does not exist at index {at}");
     Ok(table.transpose()?.flatten().ok_or_else(missing))

@@ -17,7 +17,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, definition: &Definition) -> Result<()
             }
         }
         Definition::ExpectView { name, changed_at } => {
-            match catalog::view_changed_at(draft.view(), name)? {
+            // A branch takes a materialized view for a plain one.
+            let stored = catalog::named_on_main(draft.view(), name)?.map(|it| it.query.changed_at);
+            match catalog::view_changed_at(draft.view(), name)?.or(stored) {
                 Some(actual) if actual == *changed_at => Ok(()),
                 actual => conflict(*changed_at, actual.unwrap_or(draft.index)),
             }

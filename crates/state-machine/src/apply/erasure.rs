@@ -320,7 +320,10 @@ fn advance(
             let views = catalog::materialized_over(draft.view(), keys)?;
             let next =
                 if views.is_empty() { ErasureStage::Deleting } else { ErasureStage::Rebuilding };
-            views.into_iter().try_for_each(|view| materialized::rebuild(draft, view))?;
+            for view in views {
+                upload::remove_all(draft, view.key())?;
+                materialized::rebuild(draft, view)?;
+            }
             next
         }
         ErasureStage::Rebuilding => {

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use alluvium_types::limits::{MATERIALIZED_VIEWS_MAX, REFRESH_MS_MAX};
 use alluvium_types::{
     DatasetKey, DatasetName, DefinitionFault, LogIndex, MaterializedViewChange, QueryView,
-    Rejection, TablePolicy, ViewRefresh,
+    Rejection, TEMPORARY_SCHEMA, TablePolicy, ViewRefresh,
 };
 
 use super::draft::{Draft, Stop};
 use super::streams::Permit;
-use super::{consumers, expire, query_views, upload};
+use super::{consumers, expire, query_views};
 use crate::catalog::{self, DatasetDefinition, MaterializedView};
 use crate::record::{
     DatasetRecord, ErasureStage, FileState, MaterializedViewRecord, Rebuild, ViewProgress,
@@ -207,7 +207,6 @@ fn refresh(
 
 /// Has a view lose all that it has stored. A refresh that is on its way then conflicts.
 pub(super) fn rebuild(draft: &mut Draft<'_>, mut view: MaterializedView) -> Result<(), Stop> {
-    upload::remove_all(draft, view.key())?;
     let progress = &mut view.progress;
     (progress.changed_at, progress.position) = (draft.index, None);
     progress.error.take_if(|_| view.definition.populated_at.is_some());
@@ -276,7 +275,9 @@ pub(super) fn check_definition(
     }
     let name = draft.stored_dataset(dataset)?.name;
     // A preview is checked after each step, and the table comes first.
-    if catalog::materialized_definition(draft.view(), dataset)?.is_none() && 0 < draft.index.0 {
+    let is_temporary = name.as_str().split_once('.').is_some_and(|it| it.0 == TEMPORARY_SCHEMA);
+    let is_final = 0 < draft.index.0 || is_temporary;
+    if is_final && catalog::materialized_definition(draft.view(), dataset)?.is_none() {
         Err(draft.illegal("column names that begin with _alluvium are reserved"))
     } else if own.layout.ttl.is_some() {
         Err(refused(&name, "cannot have a TTL"))

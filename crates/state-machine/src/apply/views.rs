@@ -94,11 +94,12 @@ pub(super) fn end(draft: &mut Draft<'_>, command: &DropView) -> Result<Outcome, 
     Ok(Outcome::ViewDropped)
 }
 
-/// Refuses the name of a view or a sequence for a dataset.
+/// Refuses the name of a view or a sequence for a dataset, on any branch.
 pub(super) fn check_free(draft: &Draft<'_>, name: &DatasetName) -> Result<(), Stop> {
-    match catalog::view_changed_at(draft.view(), name)? {
-        Some(_) => Err(Rejection::NameTaken { name: name.clone(), is_view: true }.into()),
-        None => super::sequences::check_free(draft, name),
+    let is_view = catalog::view_changed_at(draft.view(), name)?.is_some();
+    match is_view || catalog::named_on_main(draft.view(), name)?.is_some() {
+        true => Err(Rejection::NameTaken { name: name.clone(), is_view: true }.into()),
+        false => super::sequences::check_free(draft, name),
     }
 }
 

@@ -13,6 +13,10 @@ use crate::record::{
 use crate::view::{View, ViewError, record_at};
 use crate::{Key, OnBranch, Table, catalog};
 
+/// Why a view that fails [`may_read_sources`] cannot be used.
+pub const OWNER_LOST: &str = "its owner, or that of a view below it, was dropped or may no longer \
+                              read a source; restore the privilege, or create the view again";
+
 /// A materialized view.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MaterializedView {
@@ -77,7 +81,10 @@ pub fn materialized_views(view: &dyn View) -> Result<Vec<MaterializedView>, View
 }
 
 /// Returns the materialized view that has a name on the main branch.
-pub(crate) fn named_on_main(
+///
+/// # Errors
+/// A local fault.
+pub fn named_on_main(
     view: &dyn View,
     name: &DatasetName,
 ) -> Result<Option<MaterializedViewRecord>, ViewError> {

@@ -41,7 +41,10 @@ pub(super) fn rows(scope: &QueryScope) -> Result<RecordBatch, Error> {
     all.retain(|it| scope.can_read(it.key()) && view.branch().is_none());
     all.sort_by(|one, other| one.table.name.cmp(&other.table.name));
     let (mut entries, mut ages) = (Vec::new(), Vec::new());
-    for it in &all {
+    for it in &mut all {
+        if !catalog::may_read_sources(view, &it.definition.query)? {
+            it.progress.error = Some(catalog::OWNER_LOST.to_owned());
+        }
         entries.push(it.progress.position.map(|_| it.lag_entries(view)).transpose()?);
         ages.push(it.lag_ms(view, now_ms)?.map(seconds));
     }

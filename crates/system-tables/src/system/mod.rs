@@ -118,6 +118,11 @@ struct SystemTable {
     bounds: log::Bounds,
 }
 
+/// Returns whether a table is one of this schema.
+pub fn is_system_table(table: &dyn TableProvider) -> bool {
+    table.is::<SystemTable>()
+}
+
 impl TableProvider for SystemTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
