@@ -1,9 +1,10 @@
 //! openraft's network, implemented over gRPC.
 //!
 //! Each client has its own connection, so that a heartbeat never waits behind entries or a
-//! snapshot. Nothing is retried here: openraft retries, with the delays from [`backoff`]. Every RPC
+//! snapshot; only elections share one for each member. Nothing is retried here: openraft retries, with the delays from [`backoff`]. Every RPC
 //! has a timeout.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -48,6 +49,9 @@ pub struct Peers {
     security: Security,
     /// When a snapshot chunk was last sent to a member.
     sending: Arc<Mutex<Option<Instant>>>,
+    /// The connection for elections to each member, with its address. openraft creates a client for
+    /// each vote; where a handshake takes longer than a vote may, no new connection would get one.
+    elections: Arc<Mutex<BTreeMap<u64, (String, Wire)>>>,
     pub(crate) addresses: AddressBook,
     pub(crate) forwarders: Forwarders,
 }
@@ -56,8 +60,8 @@ impl Peers {
     /// Creates the network of a node. `run` distinguishes its process from others.
     #[must_use]
     pub fn new(own: Identity, run: u64, security: Security) -> Self {
-        let (addresses, forwarders) = Default::default();
-        Self { own, run, security, sending: Arc::default(), addresses, forwarders }
+        let (sending, elections, addresses, forwarders) = Default::default();
+        Self { own, run, security, sending, elections, addresses, forwarders }
     }
 
     /// Returns whether a snapshot was being sent within `time`. A newer one would restart the
@@ -173,6 +177,15 @@ impl PeerLink {
             (self.wire, self.address) = (self.peers.connect_at(self.target, &address), address);
         }
         self.wire.clone().map_err(|reason| unreachable(&AnyError::error(reason)))
+    }
+
+    fn election_wire(&mut self) -> Result<Wire, RPCError<TypeConfig>> {
+        let own = self.wire()?;
+        let mut all = self.peers.elections.lock().unwrap_or_else(PoisonError::into_inner);
+        if all.get(&self.target).is_none_or(|(address, _)| *address != self.address) {
+            all.insert(self.target, (self.address.clone(), own));
+        }
+        Ok(all[&self.target].1.clone())
     }
 
     fn timeout(&self, action: RPCTypes, timeout: Duration) -> RPCError<TypeConfig> {
@@ -317,7 +330,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let mut wire = self.wire()?;
+        let mut wire = self.election_wire()?;
         let asked = wire.vote(convert::vote_to_wire(&request));
         let reply = self.within(RPCTypes::Vote, option.soft_ttl(), asked).await?;
         convert::answer_of_wire(reply).map_err(|reason| malformed(&reason))
@@ -328,7 +341,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let mut wire = self.wire()?;
+        let mut wire = self.election_wire()?;
         let asked = wire.pre_vote(convert::vote_to_wire(&request));
         let reply = self.within(RPCTypes::Vote, option.soft_ttl(), asked).await?;
         convert::answer_of_wire(reply).map_err(|reason| malformed(&reason))
@@ -354,7 +367,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let mut wire = self.wire()?;
+        let mut wire = self.election_wire()?;
         let told = wire.transfer_leader(convert::transfer_to_wire(&request));
         let reply = self.within(RPCTypes::TransferLeader, option.soft_ttl(), told).await?;
         Ok(match reply.refused {
@@ -380,5 +393,20 @@ mod tests {
         let waits: Vec<u128> = backoff().take(8).map(|wait| wait.as_millis()).collect();
         assert_eq!(waits, [50, 100, 200, 400, 800, 1_600, 2_000, 2_000]);
         assert_eq!(backoff().nth(10_000), Some(limits::BACKOFF_MAX));
+    }
+
+    #[tokio::test]
+    async fn votes_that_time_out_share_one_connection() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
+        let peer = silent.local_addr().expect("it is bound").to_string();
+        let mut peers = Peers::new(Identity { cluster: 7, node: 1 }, 1, Security::Open);
+        for _ in 0..3 {
+            let mut link = peers.new_client(2, &Address { peer: peer.clone() }).await;
+            let request = VoteRequest::new(Vote::new(1, 1), None);
+            let reply = link.pre_vote(request, RPCOption::new(Duration::from_millis(200))).await;
+            assert!(matches!(reply, Err(RPCError::Timeout(_))), "{reply:?}");
+        }
+        silent.set_nonblocking(true).expect("it is a socket");
+        assert_eq!(silent.incoming().take_while(Result::is_ok).count(), 1);
     }
 }
