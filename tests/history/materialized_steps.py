@@ -1,4 +1,4 @@
-"""A materialized view. It constrains its table as other views do, and is refreshed after each step."""
+"""A materialized view. It constrains its table as any view does, and every step refreshes it."""
 
 from comparisons import check_view
 from model import MAIN, MATERIALIZED, View

@@ -83,7 +83,11 @@ def files_with(node, text):
 
 def test_quick_a_view_follows_its_source_and_a_reader_waits_for_its_write(db):
     run(db, "ALTER MATERIALIZED VIEW balances SET (refresh = '1 second')")
-    run(db, "CREATE MATERIALIZED VIEW rich WITH (refresh = '1 second') AS SELECT * FROM balances WHERE balance > 9")
+    run(
+        db,
+        """CREATE MATERIALIZED VIEW rich WITH (refresh = '1 second')
+            AS SELECT * FROM balances WHERE balance > 9""",
+    )
     start = value(db, "SELECT log_index()")
     run(db, "INSERT INTO events VALUES (4, 'bob', 30); SELECT wait_for_view('rich', log_index())")
     assert balances(db, "rich") == {"ada": 15, "bob": 37}
@@ -147,7 +151,10 @@ def test_other_protocols_show_no_internal_column_and_cannot_write(node, db):
     (node.directory / "rows.csv").write_text("account,balance\neve,1\n")
     assert "materialized view" in node.failure("load", "balances", "rows.csv")
     assert "no key" in node.failure("erase", "balances", "--key", "ada")
-    with pytest.raises(psycopg.errors.WrongObjectType), db.cursor().copy("COPY balances FROM STDIN"):
+    with (
+        pytest.raises(psycopg.errors.WrongObjectType),
+        db.cursor().copy("COPY balances FROM STDIN"),
+    ):
         pass
     shown = [node.http(f"/catalog/datasets{it}")[1] for it in ["", "/by-name/balances"]]
     for query in [
@@ -171,28 +178,53 @@ def test_the_statements_of_postgresql(db):
     run(db, f"CREATE MATERIALIZED VIEW s.last (who) AS {LATEST} WITH NO DATA")
     assert refusal(db, "SELECT count(*) FROM s.last") == "55000"
     run(db, "REFRESH MATERIALIZED VIEW s.last; CREATE UNIQUE INDEX ON s.last (who)")
-    run(db, "ALTER MATERIALIZED VIEW s.last RENAME TO newest; COMMENT ON MATERIALIZED VIEW s.newest IS 'x'")
-    run(db, "ALTER MATERIALIZED VIEW s.newest SET SCHEMA public; INSERT INTO events VALUES (4, 'bob', 1)")
+    run(
+        db,
+        """ALTER MATERIALIZED VIEW s.last RENAME TO newest;
+            COMMENT ON MATERIALIZED VIEW s.newest IS 'x'""",
+    )
+    run(
+        db,
+        """ALTER MATERIALIZED VIEW s.newest SET SCHEMA public;
+            INSERT INTO events VALUES (4, 'bob', 1)""",
+    )
     run(db, "REFRESH MATERIALIZED VIEW CONCURRENTLY newest")
     assert run(db, "SELECT who, amount FROM newest ORDER BY 1") == [("ada", 5), ("bob", 1)]
     listed = "SELECT schemaname, matviewname, hasindexes, ispopulated FROM pg_matviews ORDER BY 2"
-    assert run(db, listed) == [("public", "balances", False, True), ("public", "newest", True, True)]
-    assert run(db, "SELECT relkind, obj_description(oid) FROM pg_class WHERE relname = 'newest'") == [("m", "x")]
+    assert run(db, listed) == [
+        ("public", "balances", False, True),
+        ("public", "newest", True, True),
+    ]
+    assert run(
+        db, "SELECT relkind, obj_description(oid) FROM pg_class WHERE relname = 'newest'"
+    ) == [("m", "x")]
     assert run(db, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == [("events",)]
-    run(db, "REFRESH MATERIALIZED VIEW newest WITH NO DATA; CREATE VIEW above AS SELECT * FROM newest")
+    run(
+        db,
+        "REFRESH MATERIALIZED VIEW newest WITH NO DATA; CREATE VIEW above AS SELECT * FROM newest",
+    )
     assert refusal(db, "SELECT * FROM above") == "55000"
     assert refusal(db, "DROP MATERIALIZED VIEW newest") == "2BP01"
     run(db, "DROP TABLE events CASCADE; DROP MATERIALIZED VIEW IF EXISTS newest")
-    assert run(db, "SELECT relname FROM pg_class WHERE relname IN ('above', 'newest', 'balances')") == []
+    assert (
+        run(db, "SELECT relname FROM pg_class WHERE relname IN ('above', 'newest', 'balances')")
+        == []
+    )
 
 
 def test_a_full_refresh_says_why_and_writes_only_what_differs(db):
     with notices(db) as found:
         run(db, f"CREATE MATERIALIZED VIEW last AS {LATEST}")
-        run(db, "CREATE MATERIALIZED VIEW top AS SELECT account FROM events ORDER BY amount DESC LIMIT 3")
+        run(
+            db,
+            """CREATE MATERIALIZED VIEW top
+                AS SELECT account FROM events ORDER BY amount DESC LIMIT 3""",
+        )
     assert [("top" in it, "LIMIT" in it) for it in found] == [(True, True)]
     start = value(db, "INSERT INTO events VALUES (4, 'eve', 6); SELECT log_index()")
-    changes = run(db, f"REFRESH MATERIALIZED VIEW top; SELECT _change, account FROM changes('top', {start})")
+    changes = run(
+        db, f"REFRESH MATERIALIZED VIEW top; SELECT _change, account FROM changes('top', {start})"
+    )
     assert changes == [("delete", "ada"), ("insert", "eve")]
     assert status(db, "last_method, reason", "top") == ("full", "it has LIMIT or OFFSET")
 
@@ -207,9 +239,15 @@ def test_a_refresh_looks_up_deleted_rows_that_were_sealed_since(node, db):
 
 def test_a_refresh_is_part_of_its_transaction(node, db):
     with node.connect() as other:
-        run(db, "BEGIN; INSERT INTO events VALUES (4, 'eve', 1); REFRESH MATERIALIZED VIEW balances")
+        run(
+            db, "BEGIN; INSERT INTO events VALUES (4, 'eve', 1); REFRESH MATERIALIZED VIEW balances"
+        )
         assert "eve" in balances(db) and "eve" not in balances(other)
-        run(db, "ROLLBACK; BEGIN; INSERT INTO events VALUES (4, 'eve', 2); REFRESH MATERIALIZED VIEW balances")
+        run(
+            db,
+            """ROLLBACK; BEGIN; INSERT INTO events VALUES (4, 'eve', 2);
+                REFRESH MATERIALIZED VIEW balances""",
+        )
         run(other, "INSERT INTO events VALUES (5, 'eve', 3)")
         assert balances(db, "balances")["eve"] == 2
         run(db, "COMMIT; REFRESH MATERIALIZED VIEW balances")
@@ -220,8 +258,16 @@ def test_a_refresh_is_part_of_its_transaction(node, db):
         assert refusal(db, "COMMIT") == "40001"
         assert run(db, "SELECT balance FROM balances WHERE account = 'eve'") == [(2,)]
 
-        run(db, "BEGIN; CREATE TABLE fresh AS SELECT 1 AS n; CREATE MATERIALIZED VIEW one AS SELECT * FROM fresh")
-        run(db, "INSERT INTO fresh VALUES (2); REFRESH MATERIALIZED VIEW one; REFRESH MATERIALIZED VIEW one; COMMIT")
+        run(
+            db,
+            """BEGIN; CREATE TABLE fresh AS SELECT 1 AS n;
+                CREATE MATERIALIZED VIEW one AS SELECT * FROM fresh""",
+        )
+        run(
+            db,
+            """INSERT INTO fresh VALUES (2); REFRESH MATERIALIZED VIEW one;
+                REFRESH MATERIALIZED VIEW one; COMMIT""",
+        )
         assert run(other, "SELECT * FROM one ORDER BY n") == [(1,), (2,)]
 
 
@@ -231,7 +277,11 @@ def test_refreshes_do_not_fail_beside_the_job_and_writers(node, db):
     def work(first):
         with node.connect() as own:
             for key in range(first, first + 25):
-                run(own, f"INSERT INTO events VALUES ({key}, 'ada', 1); REFRESH MATERIALIZED VIEW balances")
+                run(
+                    own,
+                    f"""INSERT INTO events VALUES ({key}, 'ada', 1);
+                        REFRESH MATERIALIZED VIEW balances""",
+                )
 
     threads = [threading.Thread(target=work, args=[it]) for it in (100, 200, 300)]
     for action in (threading.Thread.start, threading.Thread.join):
@@ -240,12 +290,19 @@ def test_refreshes_do_not_fail_beside_the_job_and_writers(node, db):
 
 
 def test_a_failing_refresh_keeps_its_rows_and_raises_an_alarm(node, db):
-    run(db, "CREATE MATERIALIZED VIEW shares WITH (refresh = '1 second') AS SELECT 70 / amount FROM events")
+    run(
+        db,
+        """CREATE MATERIALIZED VIEW shares WITH (refresh = '1 second')
+            AS SELECT 70 / amount FROM events""",
+    )
     run(db, "INSERT INTO events VALUES (4, 'eve', 0)")
     wait_for(node.alarms, {("refresh_failing", "materialized view shares")})
     assert "by zero" in status(db, "last_error", "shares")[0]
     assert value(db, "SELECT count(*) FROM shares") == 3
-    assert refusal(db, "SET statement_timeout = 300; SELECT wait_for_view('shares', log_index())") == "57014"
+    assert (
+        refusal(db, "SET statement_timeout = 300; SELECT wait_for_view('shares', log_index())")
+        == "57014"
+    )
     run(db, "RESET statement_timeout; UPDATE events SET amount = 70 WHERE id = 4")
     run(db, "SELECT wait_for_view('shares', log_index())")
     assert (value(db, "SELECT count(*) FROM shares"), node.alarms()) == (4, set())
@@ -259,8 +316,19 @@ def test_a_unique_index_is_checked_by_each_refresh(db):
 
 
 def test_a_wait_in_a_transaction_renews_its_snapshot_or_fails(db):
-    run(db, "ALTER MATERIALIZED VIEW balances SET (refresh = '1 second'); DELETE FROM events WHERE id = 1")
-    assert value(db, "BEGIN; SELECT wait_for_view('balances', log_index()); SELECT min(balance) FROM balances") == 5
+    run(
+        db,
+        """ALTER MATERIALIZED VIEW balances SET (refresh = '1 second');
+            DELETE FROM events WHERE id = 1""",
+    )
+    assert (
+        value(
+            db,
+            """BEGIN; SELECT wait_for_view('balances', log_index());
+                SELECT min(balance) FROM balances""",
+        )
+        == 5
+    )
     run(db, "COMMIT; DELETE FROM events WHERE id = 2; BEGIN; SELECT * FROM events")
     assert refusal(db, "SELECT wait_for_view('balances', log_index())") == "25001"
 
@@ -279,7 +347,10 @@ def test_a_branch_evaluates_the_query_and_a_merge_reaches_the_view(node, db):
     with node.connect(options="-c alluvium.branch=trial") as branch:
         run(branch, "INSERT INTO events VALUES (4, 'eve', 1)")
         assert balances(branch) == {"ada": 15, "bob": 7, "eve": 1}
-        for statement in ["REFRESH MATERIALIZED VIEW balances", "CREATE MATERIALIZED VIEW v AS SELECT 1"]:
+        for statement in [
+            "REFRESH MATERIALIZED VIEW balances",
+            "CREATE MATERIALIZED VIEW v AS SELECT 1",
+        ]:
             assert refusal(branch, statement) == "0A000"
         run(branch, "DELETE FROM events WHERE id = 3")
     run(db, "MERGE BRANCH trial; REFRESH MATERIALIZED VIEW balances")
@@ -288,7 +359,10 @@ def test_a_branch_evaluates_the_query_and_a_merge_reaches_the_view(node, db):
 
 def test_a_branch_keeps_the_zone_the_name_and_the_columns_of_a_view(node, db):
     run(db, "CREATE TABLE visits AS SELECT TIMESTAMPTZ '2026-01-01 23:30+00' AS at")
-    run(db, "SET TIME ZONE 'Asia/Tokyo'; CREATE MATERIALIZED VIEW days AS SELECT at::date FROM visits")
+    run(
+        db,
+        "SET TIME ZONE 'Asia/Tokyo'; CREATE MATERIALIZED VIEW days AS SELECT at::date FROM visits",
+    )
     run(db, "CREATE VIEW names AS SELECT account FROM balances; CREATE BRANCH trial")
     with node.connect(options="-c alluvium.branch=trial") as branch:
         assert run(branch, "SELECT * FROM days") == run(db, "SELECT * FROM days")
@@ -303,7 +377,8 @@ def test_a_branch_keeps_the_zone_the_name_and_the_columns_of_a_view(node, db):
     [
         "SELECT id, n FROM events LEFT JOIN LATERAL unnest(ARRAY[amount, id]) n ON true",
         "SELECT id FROM events e WHERE EXISTS (SELECT FROM events WHERE id = e.amount)",
-        "WITH w AS (SELECT id, amount FROM events) SELECT a.id FROM w a JOIN w b ON a.amount = b.id",
+        """WITH w
+            AS (SELECT id, amount FROM events) SELECT a.id FROM w a JOIN w b ON a.amount = b.id""",
     ],
 )
 def test_a_plan_that_reads_a_table_twice_is_incremental(db, query):
@@ -326,7 +401,10 @@ def test_a_day_equals_24_hours(db, query):
     query = query.format("make_interval(days => (id = 1)::int, hours => amount)")
     run(db, "UPDATE events SET amount = 0 WHERE id = 1")
     run(db, f"CREATE MATERIALIZED VIEW spans (x) AS {query}")
-    run(db, "INSERT INTO events VALUES (4, 'ada', 25), (5, 'bob', 24); REFRESH MATERIALIZED VIEW spans")
+    run(
+        db,
+        "INSERT INTO events VALUES (4, 'ada', 25), (5, 'bob', 24); REFRESH MATERIALIZED VIEW spans",
+    )
     assert Counter(run(db, "SELECT * FROM spans")) == Counter(run(db, query))
 
 
@@ -368,11 +446,16 @@ def test_a_source_without_a_change_feed_gets_a_notice(db):
 
 
 def test_a_replaced_source_view_rebuilds_the_view_without_its_history(node, db):
-    run(db, "CREATE VIEW open AS SELECT id, account FROM events; CREATE MATERIALIZED VIEW names AS SELECT * FROM open")
+    run(
+        db,
+        """CREATE VIEW open AS SELECT id, account FROM events;
+            CREATE MATERIALIZED VIEW names AS SELECT * FROM open""",
+    )
     run(db, "INSERT INTO events VALUES (4, 'eve', 1); REFRESH MATERIALIZED VIEW names")
     before = value(db, "SELECT log_index()")
     assert status(db, "last_method", "names") == ("incremental",)
-    redacted = "CREATE OR REPLACE VIEW open AS SELECT id, account FROM events WITH REDACTION (account NULL)"
+    redacted = """CREATE OR REPLACE VIEW open
+        AS SELECT id, account FROM events WITH REDACTION (account NULL)"""
     assert refusal(db, redacted) == "42809"
     run(db, "CREATE OR REPLACE VIEW open AS SELECT id, account FROM events WHERE account <> 'ada'")
     wait_for(lambda: run(db, "SELECT account FROM names ORDER BY 1"), [("bob",), ("eve",)])
@@ -383,7 +466,11 @@ def test_an_erasure_reaches_files_indexes_history_and_consumers(node, db):
     secret = "Qx7vK2wZp9"
     run(db, f"INSERT INTO events VALUES (4, '{secret}', 1); REFRESH MATERIALIZED VIEW balances")
     run(db, "CREATE MATERIALIZED VIEW names WITH (lance = 'on') AS SELECT account FROM balances")
-    run(db, "CREATE MATERIALIZED VIEW ratio AS SELECT max(account), 1 / (count(*) - 3) AS n FROM events")
+    run(
+        db,
+        """CREATE MATERIALIZED VIEW ratio AS SELECT max(account), 1 / (count(*) - 3)
+            AS n FROM events""",
+    )
     run(db, "CREATE INDEX ON balances (account); CREATE TAG kept; CREATE CONSUMER reader FOR names")
     for name in ("balances", "names"):
         node.cli("seal", name)
@@ -421,7 +508,9 @@ def test_delta_and_lance_readers_see_the_rows_of_a_view(node, db):
 
     def from_lance():
         found = list((node.data / "buckets").rglob("balances.lance/_versions/*.manifest"))
-        return found and lance.dataset(found[0].parents[1]).to_table().sort_by("account").to_pylist()
+        return (
+            found and lance.dataset(found[0].parents[1]).to_table().sort_by("account").to_pylist()
+        )
 
     wait_for(from_delta, expected)
     wait_for(from_lance, expected)
@@ -429,8 +518,12 @@ def test_delta_and_lance_readers_see_the_rows_of_a_view(node, db):
 
 def test_a_view_can_be_searched(db):
     run(db, "CREATE MATERIALIZED VIEW notes AS SELECT id, account || ' paid' AS body FROM events")
-    run(db, "CREATE INDEX ON notes USING fts (body); UPDATE events SET account = 'eve' WHERE id = 3")
-    found = run(db, "REFRESH MATERIALIZED VIEW notes; SELECT * FROM text_search('notes', 'body', 'eve')")
+    run(
+        db, "CREATE INDEX ON notes USING fts (body); UPDATE events SET account = 'eve' WHERE id = 3"
+    )
+    found = run(
+        db, "REFRESH MATERIALIZED VIEW notes; SELECT * FROM text_search('notes', 'body', 'eve')"
+    )
     assert [it[:-1] for it in found] == [(3, "eve paid")]
 
 

@@ -18,7 +18,13 @@ CONDITIONS = [
     "h IN ('a', 'c') OR n IS NULL",
 ]
 KEYS = ["g", "g", "h", "k", "g, h", "f", "n"]
-JOINS = ["l.g = r.k", "l.g = r.k", "l.k = r.k", "l.h = r.h AND l.g = r.g", "l.k = r.g AND l.n < r.n"]
+JOINS = [
+    "l.g = r.k",
+    "l.g = r.k",
+    "l.k = r.k",
+    "l.h = r.h AND l.g = r.g",
+    "l.k = r.g AND l.n < r.n",
+]
 ORDERS = ["k DESC", "n", "n DESC NULLS LAST, k", "h DESC", "f DESC"]
 AGGREGATES = {
     "k": ["count(*)", "count(n)", "count(DISTINCT h)", "max(k)", "count(*) FILTER (WHERE n > 3)"],

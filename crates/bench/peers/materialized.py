@@ -13,10 +13,10 @@ STREAMS, CUSTOMERS, WARM_UPS, ROUNDS = ROWS // 20, 10_000, 2, 3
 SETUP = [
     "CREATE TABLE customers (customer INT PRIMARY KEY, region TEXT)",
     f"INSERT INTO customers SELECT i, 'r' || i % 50 FROM generate_series(0, {CUSTOMERS - 1}) i",
-    "CREATE TABLE events (stream INT, version BIGINT, customer INT, amount INT,"
-    " PRIMARY KEY (stream, version))",
-    f"INSERT INTO events SELECT i % {STREAMS}, i / {STREAMS}, i % {CUSTOMERS}, i % 997"
-    f" FROM generate_series(0, {ROWS - 1}) i",
+    """CREATE TABLE events (stream INT, version BIGINT, customer INT, amount INT,
+        PRIMARY KEY (stream, version))""",
+    f"""INSERT INTO events SELECT i % {STREAMS}, i / {STREAMS}, i % {CUSTOMERS}, i % 997
+        FROM generate_series(0, {ROWS - 1}) i""",
 ]
 VIEWS = {
     "aggregate": "SELECT stream, count(*) AS n, sum(amount) AS total FROM {} GROUP BY stream",
@@ -37,17 +37,21 @@ def changes(nth: int) -> list[str]:
     """Each round changes other versions of streams that are spread over the table."""
 
     def streams(count: int) -> str:
-        return f"SELECT i * {max(STREAMS // count, 1)} + {nth} FROM generate_series(0, {count - 1}) i"
+        return (
+            f"SELECT i * {max(STREAMS // count, 1)} + {nth} FROM generate_series(0, {count - 1}) i"
+        )
 
     return [
         f"INSERT INTO events SELECT s, {20 + nth}, s % {CUSTOMERS}, 1 FROM ({streams(800)}) g (s)",
-        f"UPDATE events SET amount = amount + 1 WHERE version = {nth} AND stream IN ({streams(100)})",
+        f"UPDATE events SET amount = 1000 WHERE version = {nth} AND stream IN ({streams(100)})",
         f"DELETE FROM events WHERE version = {10 + nth} AND stream IN ({streams(100)})",
     ]
 
 
 def start(servers: Servers, views: dict[str, str], settings: str = "") -> str:
-    created = [f"CREATE MATERIALIZED VIEW v_{name} {settings} AS {it}" for name, it in views.items()]
+    created = [
+        f"CREATE MATERIALIZED VIEW v_{name} {settings} AS {it}" for name, it in views.items()
+    ]
     if sys.argv[1] == "postgres":
         url = servers.postgres("1", "--work_mem=256MB")
         for statement in [*SETUP, "VACUUM ANALYZE", *created, "CHECKPOINT"]:
@@ -56,7 +60,10 @@ def start(servers: Servers, views: dict[str, str], settings: str = "") -> str:
     url, command = servers.alluvium(1)
     dialect = "ALTER SYSTEM SET dialect = 'postgresql'"
     for statement in [dialect, *SETUP, *created]:
-        sql(url, f"SET statement_timeout = '30min'; {statement}" if "VIEW" in statement else statement)
+        sql(
+            url,
+            f"SET statement_timeout = '30min'; {statement}" if "VIEW" in statement else statement,
+        )
     for table in ["events", "customers", *(f"v_{name}" for name in views)]:
         command("seal", table)
     return url
@@ -90,7 +97,9 @@ def refresh(servers: Servers) -> None:
 
 def append(servers: Servers) -> None:
     halves = {f"{it}": f"(SELECT * FROM events WHERE amount % 2 = {it}) e" for it in (0, 1)}
-    views = {name + nth: it.format(rows) for name, it in VIEWS.items() for nth, rows in halves.items()}
+    views = {
+        name + nth: it.format(rows) for name, it in VIEWS.items() for nth, rows in halves.items()
+    }
     url = start(servers, dict(list(views.items())[: int(GIVEN["views"])]), "WITH (refresh = '1 s')")
     SCRIPT.write_text(APPEND)
     pgbench(url, "-T", GIVEN["seconds"])

@@ -253,11 +253,9 @@ fn base_table(
     at: LogIndex,
     scope: &QueryScope,
 ) -> Result<Result<DatasetAt, String>, Error> {
-    let over = definition.base.as_str();
-    let key = catalog::view_source(scope.sources.view.as_ref(), &definition.base)?;
-    if key.is_none()
-        && catalog::named_on_main(scope.sources.view.as_ref(), &definition.base)?.is_some()
-    {
+    let (metadata, over) = (scope.sources.view.as_ref(), definition.base.as_str());
+    let key = catalog::view_source(metadata, &definition.base)?;
+    if key.is_none() && catalog::named_on_main(metadata, &definition.base)?.is_some() {
         return Ok(Err(format!("a branch has no simple view of materialized view {over:?}")));
     }
     let table = key.map(|key| source_at(key, Some(definition.base.clone()), at, scope));

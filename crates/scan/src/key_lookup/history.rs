@@ -184,8 +184,8 @@ impl Lookup<'_> {
     ) -> Result<HistoryAt<'a>, Miss> {
         let (version, at) = (self.dataset.record.schema_version, self.dataset.at);
         let key = |is_past| (self.dataset.key(), version, index.id, is_past);
-        let reaches = |it: &Arc<Mutex<History>>| lock(it).reaches(parts, at);
         // Shared, so that concurrent lookups of a table extend its history once.
+        let reaches = |it: &Arc<Mutex<History>>| lock(it).reaches(parts, at);
         let cached = |is_past| lock(&self.caches.histories).get(&key(is_past));
         let (dataset, shared) = match cached(false).unwrap_or_default() {
             present if reaches(&present) => (key(false), present),
