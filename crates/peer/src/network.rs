@@ -396,6 +396,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[expect(clippy::disallowed_methods, reason = "a member of the test")]
     async fn votes_that_time_out_share_one_connection() {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let peer = silent.local_addr().expect("it is bound").to_string();

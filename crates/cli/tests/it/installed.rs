@@ -15,7 +15,7 @@ fn the_demonstration_needs_no_file_and_ends_with_a_lance_table() {
     let told = steps.iter().filter(|step| step["result"] == "done");
     let told: Vec<&str> = told.map(|step| step["step"].as_str().expect("a name")).collect();
     let expected = "open register append query tombstone seal compact expire log crash recover \
-                    restart verify lance stream consumer end";
+                    restart verify lance stream view consumer end";
     let build = if cfg!(debug_assertions) { "build " } else { "" };
     assert_eq!(told.join(" "), format!("{build}{expected}"));
     assert!(steps.iter().any(|step| step["text"] == "count(*) returns 200,000"), "{steps:?}");
