@@ -1,8 +1,8 @@
 //! openraft's network, implemented over gRPC.
 //!
 //! Each client has its own connection, so that a heartbeat never waits behind entries or a
-//! snapshot; only elections share one for each member. Nothing is retried here: openraft retries, with the delays from [`backoff`]. Every RPC
-//! has a timeout.
+//! snapshot. Only elections share one for each member, and only they retry here; otherwise openraft
+//! does, with the delays from [`backoff`]. Every RPC has a timeout.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -14,7 +14,7 @@ use alluvium_proto::peer::v1::peer_client::PeerClient;
 use alluvium_raft::{Address, SnapshotFile, TypeConfig, Vote};
 use futures::future::{BoxFuture, Either, select};
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt, stream};
+use futures::{Stream, StreamExt, TryFutureExt as _, stream};
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
@@ -188,6 +188,19 @@ impl PeerLink {
         Ok(all[&self.target].1.clone())
     }
 
+    /// Sends a message of an election, twice if it fails: the kept connection may first report an
+    /// outage that has long ended.
+    async fn in_election<T, F: Future<Output = Result<tonic::Response<T>, Status>>>(
+        &mut self,
+        action: RPCTypes,
+        option: &RPCOption,
+        send: impl Fn(Wire) -> F,
+    ) -> Result<T, RPCError<TypeConfig>> {
+        let wire = self.election_wire()?;
+        let (first, second) = (send(wire.clone()), send(wire));
+        self.within(action, option.soft_ttl(), first.or_else(|_stale| second)).await
+    }
+
     fn timeout(&self, action: RPCTypes, timeout: Duration) -> RPCError<TypeConfig> {
         RPCError::Timeout(Timeout { action, id: self.peers.own.node, target: self.target, timeout })
     }
@@ -330,9 +343,9 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let mut wire = self.election_wire()?;
-        let asked = wire.vote(convert::vote_to_wire(&request));
-        let reply = self.within(RPCTypes::Vote, option.soft_ttl(), asked).await?;
+        let message = &convert::vote_to_wire(&request);
+        let send = |mut wire: Wire| async move { wire.vote(*message).await };
+        let reply = self.in_election(RPCTypes::Vote, &option, send).await?;
         convert::answer_of_wire(reply).map_err(|reason| malformed(&reason))
     }
 
@@ -341,9 +354,9 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let mut wire = self.election_wire()?;
-        let asked = wire.pre_vote(convert::vote_to_wire(&request));
-        let reply = self.within(RPCTypes::Vote, option.soft_ttl(), asked).await?;
+        let message = &convert::vote_to_wire(&request);
+        let send = |mut wire: Wire| async move { wire.pre_vote(*message).await };
+        let reply = self.in_election(RPCTypes::Vote, &option, send).await?;
         convert::answer_of_wire(reply).map_err(|reason| malformed(&reason))
     }
 
@@ -367,9 +380,9 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let mut wire = self.election_wire()?;
-        let told = wire.transfer_leader(convert::transfer_to_wire(&request));
-        let reply = self.within(RPCTypes::TransferLeader, option.soft_ttl(), told).await?;
+        let message = &convert::transfer_to_wire(&request);
+        let send = |mut wire: Wire| async move { wire.transfer_leader(*message).await };
+        let reply = self.in_election(RPCTypes::TransferLeader, &option, send).await?;
         Ok(match reply.refused {
             None => Ok(()),
             Some(refused) => {

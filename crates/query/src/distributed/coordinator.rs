@@ -34,7 +34,8 @@ use super::protocol::{Enlisted, Offer, Terms, encode, receive};
 use super::run::Run;
 use super::{Plan, stages};
 
-/// How much longer than the coordinator a member may take to plan, with `auto` and with `on`.
+/// How much longer than the coordinator a member may take to plan: usually, and with `on` if it has
+/// responded lately.
 const PLAN_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 /// How long a member may take to accept the stages, and to report at the end.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -189,7 +190,8 @@ impl Coordinator {
         (node, call): (u64, SpawnedTask<Result<Enlisted, Status>>),
         fingerprint: [u8; 32],
     ) -> Option<Enlisted> {
-        let reason = match timeout(PLAN_TIMEOUTS[usize::from(self.is_forced)], call).await {
+        let is_awaited = self.is_forced && self.cluster.members().contains(&(node, true));
+        let reason = match timeout(PLAN_TIMEOUTS[usize::from(is_awaited)], call).await {
             Ok(Ok(Ok(worker))) if worker.fingerprint == fingerprint => return Some(worker),
             Ok(Ok(Ok(_))) => "its query plan differs".to_owned(),
             Ok(Ok(Err(status))) => status.message().to_owned(),
