@@ -30,8 +30,11 @@ async fn a_long_outage_is_waited_for_only_once() {
     let (bucket, key) = (server.bucket("s3://lake"), Path::from("key"));
     server.inject(Operation::Get, Fault::Status(503));
     let mut sent = Vec::new();
-    for _ in 0..2 {
-        let read = with_retry_time(Duration::from_secs(2), bucket.head(&key));
+    let (begun, retry_time) = (tokio::time::Instant::now(), Duration::from_secs(2));
+    // The first read ends early if its next pause, which is random, would pass the retry time.
+    for start in [begun, begun + retry_time] {
+        tokio::time::sleep_until(start).await;
+        let read = with_retry_time(retry_time, bucket.head(&key));
         assert!(read.await.expect_err("the store is down").is_transient());
         sent.push(server.requests(Operation::Get).len());
     }
