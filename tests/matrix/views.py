@@ -76,7 +76,10 @@ def alter_under(cell: Cell, table: Table, views: list[View]) -> Table:
     after, rewrites = cell.change.apply(table), cell.change.rewrites_subject
     for view in list(views):
         old, new = table.get(view.subject), after.get(view.subject)
-        if listed := refusals.of_change_under_view(old, new, rewrites, view.computes):
+        # A materialized view follows new values of the same type, by a full refresh.
+        follows = view.kind == "materialized" and new and new.type == old.type
+        listed = refusals.of_change_under_view(old, new, rewrites, view.computes)
+        if listed and not follows:
             cell.alter(table, listed=listed)
             cell.sql(f"DROP {view.noun} {view.name}")
             views.remove(view)

@@ -130,12 +130,9 @@ impl Transaction {
                 let (schema, mode) = (target.schema.clone(), self.mode()?);
                 let old =
                     stream::iter(old.clone()).map(move |it| table_rows(&it, &schema, &[], &mode));
-                Box::pin(self.remove_differing(&target, old.boxed(), new)).await?
+                Box::pin(self.remove_differing(&target, Some(old.boxed()), new)).await?
             }
-            Err(_) => {
-                let old = self.scan(&target, &self.pending, Part::Keys(None)).await?;
-                Box::pin(self.remove_differing(&target, old, new)).await?
-            }
+            Err(_) => Box::pin(self.remove_differing(&target, None, new)).await?,
         };
         let count = Box::pin(self.add_numbered(&target, new, &mut step.next_serial)).await?;
         (step.layout, step.is_volatile) = (*layout, *is_volatile);
@@ -168,11 +165,11 @@ impl Transaction {
     }
 
     /// Deletes the old rows that are not among the new ones. Returns the new rows that are not among
-    /// the old ones.
+    /// the old ones. By default, all stored rows are old.
     async fn remove_differing(
         &mut self,
         target: &Target,
-        mut old: Batches,
+        old: Option<Batches>,
         mut new: Batches,
     ) -> Result<Batches, Error> {
         let (place, tables) = (serial_place(&target.schema), self.executor.tables.clone());
@@ -184,6 +181,12 @@ impl Transaction {
             tables.spill(&mut rows).await?;
             tables.spill(&mut wanted).await?;
         }
+        // With a query slot each, refreshes could wait for each other's.
+        drop(new);
+        let mut old = match old {
+            Some(old) => old,
+            None => self.scan(target, &self.pending, Part::Keys(None)).await?,
+        };
         let (mut join, mut keys) = (HashJoin::new(wanted), Spool::default());
         while let Some(batch) = old.try_next().await? {
             join.probe(hashes(&batch, place)?);
