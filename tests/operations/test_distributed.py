@@ -3,6 +3,7 @@
 import re
 import shutil
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
@@ -141,6 +142,20 @@ def test_a_worker_that_fails_before_the_first_row_is_left_out(cluster, fault):
         worker.process.send_signal(fault)
         assert result.result() == [(6000 * 32,)]
     assert events(node, "retried") == 1
+
+
+def test_a_query_waits_only_briefly_for_a_member_that_is_known_to_be_down(cluster):
+    node, _, worker = cluster(*FLAGS)
+    fill(node, 600)
+    worker.process.send_signal(signal.SIGSTOP)
+
+    def is_brief():
+        begun = time.monotonic()
+        assert node.rows(TOTAL) == [(600, sum(range(600)))]
+        return time.monotonic() - begun < 9
+
+    # Until a poll of the member has failed, each query waits ten seconds for it.
+    wait_for(is_brief)
 
 
 def test_a_worker_that_dies_after_the_first_row_fails_the_query(cluster):

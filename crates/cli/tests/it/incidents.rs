@@ -41,7 +41,12 @@ mod slow {
 
     #[test]
     fn random_views() {
-        pytest(&["test_random_views.py", "-k", "not quick"]);
+        pytest(&["test_random_views.py", "-k", "not quick and not leader"]);
+    }
+
+    #[test]
+    fn random_views_in_a_cluster() {
+        pytest(&["test_random_views.py", "-k", "leader"]);
     }
 
     #[test]
