@@ -92,7 +92,8 @@ def refresh(servers: Servers) -> None:
     sums = "(SELECT sum(total + n) FROM v_aggregate) + (SELECT sum(amount) FROM v_join)"
     check = sql(url, f"SELECT ({sums} + (SELECT sum(amount) FROM v_latest))::bigint")
     mean = statistics.geometric_mean(medians.values())
-    answer(mean, None if "alone" in GIVEN else check, peak_bytes(servers.pids[0]), **medians)
+    extras = medians | {"first": statistics.geometric_mean(it[0] for it in times.values())}
+    answer(mean, None if "alone" in GIVEN else check, peak_bytes(servers.pids[0]), **extras)
 
 
 def append(servers: Servers) -> None:

@@ -20,7 +20,7 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The benchmarks that have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 30] = [
+const OWN_PARTS: [&str; 32] = [
     "bench reopen",
     "bench sql",
     "bench tpch",
@@ -43,6 +43,8 @@ const OWN_PARTS: [&str; 30] = [
     "bench backup",
     "bench history",
     "bench writes",
+    "bench refresh",
+    "bench refresh-appends",
     "bench events-append",
     "bench events-insert",
     "bench events-version",
@@ -190,6 +192,7 @@ mod tests {
     use alluvium_stdx::ManualClock;
 
     use super::*;
+    use crate::benches::Benchmark;
 
     fn committed() -> String {
         std::fs::read_to_string(checkout().expect("a checkout").join(PAGE)).expect("the page")
@@ -240,6 +243,14 @@ mod tests {
             for other in parts().filter(|name| *name != own) {
                 assert_eq!(part(&page, other), part(&before, other));
             }
+        }
+    }
+
+    #[test]
+    fn a_benchmark_that_all_does_not_run_has_its_own_part() {
+        for benchmark in Benchmark::LONG.into_iter().chain(Benchmark::events()) {
+            let part = format!("bench {}", benchmark.name());
+            assert!(OWN_PARTS.contains(&part.as_str()), "{part} would replace `bench all`");
         }
     }
 

@@ -36,10 +36,16 @@ pub(super) fn refresh(harness: &Harness) -> Result<Section> {
                deletes that are spread over it, `REFRESH` runs for three views: a count and a sum for \
                each stream, all events joined to 10,000 customers by their key, and the latest event \
                of each stream. Alluvium's times are the medians of three rounds after two others; \
-               PostgreSQL runs once, with `work_mem` at 256 MB. The figure is the geometric mean."
+               PostgreSQL runs once, with `work_mem` at 256 MB. The figure is the geometric mean. \
+               \"first\" is that of the first round, which scans and builds the runs of indexes."
             .to_owned(),
         figure: "ms",
-        extras: &[("aggregate", "aggregate, ms"), ("join", "join, ms"), ("latest", "latest, ms")],
+        extras: &[
+            ("aggregate", "aggregate, ms"),
+            ("join", "join, ms"),
+            ("latest", "latest, ms"),
+            ("first", "first, ms"),
+        ],
         details: &[],
         cases: vec![harness.contest_with_binary(case)?],
     })

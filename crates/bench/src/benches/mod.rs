@@ -106,6 +106,28 @@ impl Benchmark {
         Self::Connections,
     ];
 
+    /// Those that run only by name.
+    pub(crate) const LONG: [Self; 18] = [
+        Self::TpchOne,
+        Self::TpchTen,
+        Self::Tpcds,
+        Self::Large,
+        Self::ScaleOut,
+        Self::Search,
+        Self::Recall,
+        Self::Python,
+        Self::Pgbench,
+        Self::Application,
+        Self::Stress,
+        Self::Analytics,
+        Self::Ingest,
+        Self::Backup,
+        Self::History,
+        Self::Writes,
+        Self::Refresh,
+        Self::RefreshAppends,
+    ];
+
     /// Returns those that `events` stands for.
     pub(crate) fn events() -> impl Iterator<Item = Self> {
         Part::ALL.map(Self::Events).into_iter().chain([Self::Reopen])
@@ -149,29 +171,9 @@ impl Benchmark {
     }
 
     pub(crate) fn named(name: &str) -> Option<Self> {
-        let long = [
-            Self::TpchOne,
-            Self::TpchTen,
-            Self::Tpcds,
-            Self::Large,
-            Self::ScaleOut,
-            Self::Search,
-            Self::Recall,
-            Self::Python,
-            Self::Pgbench,
-            Self::Application,
-            Self::Stress,
-            Self::Analytics,
-            Self::Ingest,
-            Self::Backup,
-            Self::History,
-            Self::Writes,
-            Self::Refresh,
-            Self::RefreshAppends,
-        ];
         Self::ALL
             .into_iter()
-            .chain(long)
+            .chain(Self::LONG)
             .chain(Self::events())
             .find(|benchmark| benchmark.name() == name)
     }
