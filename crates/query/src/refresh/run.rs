@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch, UInt64Array};
-use datafusion::arrow::compute::{cast, concat_batches, take_record_batch};
+use datafusion::arrow::compute::{cast, concat, take_record_batch};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::catalog::{MemTable, TableProvider};
 use datafusion::common::exec_err;
@@ -212,13 +212,18 @@ pub(super) fn plain(data_type: &DataType) -> DataType {
 
 /// Returns at least one batch as one, with the [`plain`] types of the first.
 pub(super) fn joined(batches: &[RecordBatch]) -> PlanResult<RecordBatch> {
-    let types = Vec::from_iter(batches[0].columns().iter().map(|it| plain(it.data_type())));
-    let mut all = Vec::new();
-    for batch in batches {
-        let columns = batch.columns().iter().zip(&types).map(|(column, to)| cast(column, to));
-        all.push(batch_of(columns.collect::<Result<_, _>>()?)?);
+    let mut columns = Vec::new();
+    for (nth, first) in batches[0].columns().iter().enumerate() {
+        let to = plain(first.data_type());
+        let parts =
+            batches.iter().map(|it| it.column(nth)).map(|part| match part.data_type() == &to {
+                true => Ok(Arc::clone(part)),
+                false => cast(part, &to),
+            });
+        let parts = parts.collect::<Result<Vec<_>, _>>()?;
+        columns.push(concat(&Vec::from_iter(parts.iter().map(AsRef::as_ref)))?);
     }
-    Ok(concat_batches(all[0].schema_ref(), &all)?)
+    batch_of(columns)
 }
 
 pub(super) fn rows_scanned(plans: &ExecutedPlans) -> u64 {

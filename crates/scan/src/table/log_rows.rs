@@ -81,7 +81,10 @@ pub fn written_rows(
     deltas: Vec<(LogIndex, DeltaRecord)>,
 ) -> PlanResult<Arc<dyn ExecutionPlan>> {
     let columns = (0..dataset.arrow.fields().len()).collect();
-    Ok(Arc::new(LogScanExec::new(dataset, scope, columns, vec![Arc::from(deltas)])?))
+    // The views and subscribers of a table all read its latest deltas.
+    let keep = scope.log_rows.fits(deltas.iter().map(|(_, delta)| delta));
+    let scan = LogScanExec::new(dataset, scope, columns, vec![Arc::from(deltas)])?;
+    Ok(Arc::new(LogScanExec { keep, ..scan }))
 }
 
 /// Returns a scan without rows, for a dataset of which nothing is left to read.

@@ -71,8 +71,8 @@ pub fn changes(
             }
         }
     }
-    for (index, stored) in ever_stored(view, Table::Tombstone, key, after, upto, usize::MAX)? {
-        all.push((index, TableChange::Delete(key_block(view, &stored, index)?)));
+    for it in ever_stored(view, Table::Tombstone, key, after, upto, usize::MAX)? {
+        all.push((it.index, TableChange::Delete(key_block(view, &it.key, it.index)?)));
     }
     all.append(&mut rewrites);
     for (index, erasure) in erasures(view, after.max(LogIndex(key.incarnation.0)))? {
@@ -81,10 +81,13 @@ pub fn changes(
         }
     }
     all.extend(loads.into_iter().map(|file| (file.folded_to, TableChange::File(file))));
-    for (index, stored) in ever_stored(view, Table::Delta, key, after, upto, usize::MAX)? {
-        let delta = record_at(view, Table::Delta, &stored, index)?;
-        let delta = delta.ok_or(ViewError::Dangling { table: Table::Delta })?;
-        all.push((index, TableChange::Delta(delta)));
+    for it in ever_stored(view, Table::Delta, key, after, upto, usize::MAX)? {
+        let delta = match &it.live_delta {
+            Some(value) => decode_record(Table::Delta, value)?,
+            None => record_at(view, Table::Delta, &it.key, it.index)?
+                .ok_or(ViewError::Dangling { table: Table::Delta })?,
+        };
+        all.push((it.index, TableChange::Delta(delta)));
     }
     // Stable, so each entry keeps the order in which they were added.
     all.sort_by_key(|(index, _)| *index);
@@ -109,13 +112,13 @@ pub fn page_end(
         upto = LogIndex(index.0 - 1);
     }
     let deltas = ever_stored(view, Table::Delta, key, after, upto, PAGE_WRITES)?;
-    upto = deltas.get(PAGE_WRITES - 1).map_or(upto, |(index, _)| *index);
+    upto = deltas.get(PAGE_WRITES - 1).map_or(upto, |it| it.index);
     let (tombstones, mut keys) =
         (ever_stored(view, Table::Tombstone, key, after, upto, PAGE_WRITES)?, 0);
-    for (nth, (index, stored)) in (1..).zip(&tombstones) {
-        keys += u64::from(key_block(view, stored, *index)?.len());
+    for (nth, it) in (1..).zip(&tombstones) {
+        keys += u64::from(key_block(view, &it.key, it.index)?.len());
         if PAGE_KEYS <= keys || nth == PAGE_WRITES {
-            return Ok(*index);
+            return Ok(it.index);
         }
     }
     Ok(upto)
@@ -133,11 +136,11 @@ pub fn tombstone_page(
     upto: LogIndex,
 ) -> Result<Vec<(LogIndex, Key, KeyBlock)>, ViewError> {
     let mut stored = ever_stored(view, Table::Tombstone, key, after, upto, PAGE_WRITES)?;
-    if let Some(&(last, _)) = stored.get(PAGE_WRITES - 1) {
-        stored.retain(|(index, _)| *index < last);
+    if let Some(last) = stored.get(PAGE_WRITES - 1).map(|it| it.index) {
+        stored.retain(|it| it.index < last);
     }
     let (mut page, mut keys) = (Vec::<(LogIndex, Key, KeyBlock)>::new(), 0);
-    for (index, stored) in stored {
+    for Stored { index, key: stored, .. } in stored {
         if PAGE_KEYS <= keys && page.last().is_some_and(|(last, ..)| *last < index) {
             break;
         }
@@ -229,6 +232,14 @@ fn file_changes(
     Ok((truncations, files))
 }
 
+/// A delta or a tombstone.
+struct Stored {
+    index: LogIndex,
+    key: Key,
+    /// The record of a delta that no seal has deleted. All its versions are equal.
+    live_delta: Option<Vec<u8>>,
+}
+
 /// Returns the first `limit` keys of deltas or tombstones in a range, deleted since or not.
 fn ever_stored(
     view: &dyn View,
@@ -237,27 +248,32 @@ fn ever_stored(
     after: LogIndex,
     upto: LogIndex,
     limit: usize,
-) -> Result<Vec<(LogIndex, Key)>, ViewError> {
+) -> Result<Vec<Stored>, ViewError> {
     let (prefix, mut found) = (Key::dataset(key), BTreeMap::new());
     // The deleted ones second: one that is deleted in between is then seen twice, and never missed.
     for is_deleted in [false, true] {
         let (mut next, mut count) = (Some(Key::delta(key, after.next())), 0);
         while let Some(from) = next.take().filter(|_| count < limit) {
             let range = ScanRange { table, prefix: &prefix, from: Some(&from), limit: STEP };
-            let page: Vec<Key> = match is_deleted {
-                true => view.prunable(&range, LogIndex::MAX)?.into_iter().map(|it| it.0).collect(),
-                false => view.scan_at(&range, LogIndex::MAX)?.into_iter().map(|it| it.0).collect(),
+            let page = match is_deleted {
+                true => Vec::from_iter(
+                    view.prunable(&range, LogIndex::MAX)?.into_iter().map(|it| (it.0, None)),
+                ),
+                false => Vec::from_iter(
+                    view.scan_at(&range, LogIndex::MAX)?.into_iter().map(|it| (it.0, Some(it.1))),
+                ),
             };
-            (next, count) = (page.get(STEP - 1).map(Key::successor), count + page.len());
-            for stored in page {
+            (next, count) = (page.get(STEP - 1).map(|it| it.0.successor()), count + page.len());
+            for (stored, value) in page {
                 let index = LogIndex(number(table, &stored)?);
                 if upto < index {
                     next = None;
                     break;
                 }
-                found.insert(stored, index);
+                found.insert(stored, (index, value.filter(|_| table == Table::Delta)));
             }
         }
     }
-    Ok(found.into_iter().take(limit).map(|(stored, index)| (index, stored)).collect())
+    let first = found.into_iter().take(limit);
+    Ok(first.map(|(key, (index, live_delta))| Stored { index, key, live_delta }).collect())
 }
