@@ -1,7 +1,7 @@
 //! The `refresh` job: refreshes the materialized views that have an interval, and rebuilds those that
 //! an erasure or a replaced view has reached.
 //!
-//! Rebuilds have their own slots, so that no scheduled refresh delays an erasure.
+//! Scheduled refreshes yield a query slot to rebuilds, so that they delay no erasure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use alluvium_state_machine::catalog::{self, MaterializedView};
 use alluvium_state_machine::record::Rebuild;
 use alluvium_types::{Command, DatasetKey, ErrorKind, MaterializedViewChange, Step, Transaction};
 use futures::StreamExt as _;
+use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
 
 use crate::api::Caller;
@@ -35,6 +36,32 @@ pub(crate) struct RefreshJob {
     resting: BTreeMap<DatasetKey, u64>,
 }
 
+/// A refresh or a rebuild that has begun.
+struct Running {
+    is_rebuild: bool,
+    begun_ms: u64,
+    cancel: AbortHandle,
+}
+
+/// Returns how many rebuilds, or scheduled refreshes, may run.
+fn running_max(
+    running: &BTreeMap<DatasetKey, Running>,
+    is_rebuild: bool,
+    config: &Config,
+) -> usize {
+    match !is_rebuild && running.values().any(|it| it.is_rebuild) {
+        true => RUNNING_MAX.min(config.concurrent_queries.saturating_sub(1)),
+        false => RUNNING_MAX,
+    }
+}
+
+/// Cancels the latest scheduled refreshes if they leave no query slot to a rebuild.
+fn preempt(running: &BTreeMap<DatasetKey, Running>, config: &Config) {
+    let mut scheduled = Vec::from_iter(running.values().filter(|it| !it.is_rebuild));
+    scheduled.sort_by_key(|it| it.begun_ms);
+    scheduled.iter().skip(running_max(running, false, config)).for_each(|it| it.cancel.abort());
+}
+
 impl Periodic for RefreshJob {
     const JOB: Job = Job::Refresh;
     type Component = SqlExecutor;
@@ -44,7 +71,8 @@ impl Periodic for RefreshJob {
     }
 
     async fn run(&mut self, executor: &SqlExecutor) -> Result<(), Error> {
-        let (cx, mut steps, mut running) = (&executor.cx, FuturesUnordered::new(), BTreeMap::new());
+        let (cx, mut steps) = (&executor.cx, FuturesUnordered::new());
+        let mut running = BTreeMap::<DatasetKey, Running>::new();
         let now_ms = || cx.clock.monotonic_ns() / 1_000_000;
         let mut outcome = Ok(());
         loop {
@@ -52,16 +80,19 @@ impl Periodic for RefreshJob {
             self.resting.retain(|_, until_ms| now_ms() < *until_ms);
             for view in if may_begin { self.due(executor, &running)? } else { Vec::new() } {
                 let is_rebuild = view.progress.rebuild.is_some();
-                if RUNNING_MAX <= running.values().filter(|it| **it == is_rebuild).count() {
+                let alike = running.values().filter(|it| it.is_rebuild == is_rebuild).count();
+                if running_max(&running, is_rebuild, &cx.config) <= alike {
                     continue;
                 }
-                running.insert(view.key(), is_rebuild);
-                let begun_ms = now_ms();
+                let (begun_ms, (cancel, registration)) = (now_ms(), AbortHandle::new_pair());
+                running.insert(view.key(), Running { is_rebuild, begun_ms, cancel });
                 steps.push(async move {
-                    let done = cx.unless_stopping(Box::pin(unless_obsolete(executor, &view))).await;
+                    let step = cx.unless_stopping(Box::pin(unless_obsolete(executor, &view)));
+                    let done = Abortable::new(step, registration).await.unwrap_or(Ok(true));
                     (view, begun_ms, done)
                 });
             }
+            preempt(&running, &cx.config);
             if steps.is_empty() {
                 return outcome;
             }
@@ -103,7 +134,7 @@ impl RefreshJob {
     fn due(
         &self,
         executor: &SqlExecutor,
-        running: &BTreeMap<DatasetKey, bool>,
+        running: &BTreeMap<DatasetKey, Running>,
     ) -> Result<Vec<MaterializedView>, Error> {
         let (metadata, now_ms) = (executor.cx.view(), executor.cx.clock.wall_ms());
         let is_paused = catalog::is_paused(metadata, Job::Refresh.name())?;
