@@ -1,7 +1,7 @@
 //! The `refresh` job: refreshes the materialized views that have an interval, and rebuilds those that
 //! an erasure or a replaced view has reached.
 //!
-//! Scheduled refreshes yield a query slot to rebuilds, so that they delay no erasure.
+//! Scheduled refreshes yield a query slot to rebuilds, so that they delay none.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
