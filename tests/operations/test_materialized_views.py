@@ -408,7 +408,9 @@ def test_a_day_equals_24_hours(db, query):
     assert Counter(run(db, "SELECT * FROM spans")) == Counter(run(db, query))
 
 
-def test_slow_views_delay_no_erasure_and_end_with_their_drop(node, db):
+def test_slow_views_yield_to_an_erasure_and_end_with_their_drop(serve, stack):
+    node = serve("--dialect=postgresql", "--statement-timeout=20s")
+    fill(db := stack.enter_context(node.connect(prepare_threshold=None)))
     run(db, "CREATE TABLE pauses AS SELECT 0 AS seconds")
     for name in ("one", "two"):
         query = "SELECT pg_sleep(seconds)::text FROM pauses"
@@ -418,6 +420,7 @@ def test_slow_views_delay_no_erasure_and_end_with_their_drop(node, db):
     wait_for(lambda: value(db, running), 2)
     node.cli("erase", "events", "--key", "3")
     assert balances(db) == {"ada": 15}
+    wait_for(lambda: value(db, running), 2)
     run(db, "DROP MATERIALIZED VIEW one, two")
     wait_for(lambda: value(db, running), 0)
 

@@ -64,6 +64,11 @@ impl Leases {
         move || self.held().by_epoch.range(..epoch).next().is_none()
     }
 
+    /// Returns the number of barriers so far. Each waits for the readers that began before it.
+    pub(crate) fn barriers(&self) -> u64 {
+        self.held().epoch
+    }
+
     /// Returns the lowest index that a reader holds.
     pub fn oldest(&self) -> Option<LogIndex> {
         self.held().oldest()

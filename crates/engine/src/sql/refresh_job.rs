@@ -1,7 +1,8 @@
 //! The `refresh` job: refreshes the materialized views that have an interval, and rebuilds those that
 //! an erasure or a replaced view has reached.
 //!
-//! Scheduled refreshes yield a query slot to rebuilds, so that they delay none.
+//! Scheduled refreshes yield a query slot to rebuilds, and delay an erasure no longer than a
+//! client's statement can.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,6 +41,8 @@ pub(crate) struct RefreshJob {
 struct Running {
     is_rebuild: bool,
     begun_ms: u64,
+    /// The barriers of erasures before it began.
+    barriers: u64,
     cancel: AbortHandle,
 }
 
@@ -55,11 +58,19 @@ fn running_max(
     }
 }
 
-/// Cancels the latest scheduled refreshes if they leave no query slot to a rebuild.
-fn preempt(running: &BTreeMap<DatasetKey, Running>, config: &Config) {
+/// Cancels the latest scheduled refreshes if they leave no query slot to a rebuild, and those that an
+/// erasure waits for once they have run for the statement timeout.
+fn preempt(running: &BTreeMap<DatasetKey, Running>, executor: &SqlExecutor, now_ms: u64) {
+    let (config, barriers) = (&executor.cx.config, executor.inventory.leases.barriers());
     let mut scheduled = Vec::from_iter(running.values().filter(|it| !it.is_rebuild));
     scheduled.sort_by_key(|it| it.begun_ms);
-    scheduled.iter().skip(running_max(running, false, config)).for_each(|it| it.cancel.abort());
+    for (nth, refresh) in scheduled.into_iter().enumerate() {
+        let is_late = config.statement_timeout
+            < Duration::from_millis(now_ms.saturating_sub(refresh.begun_ms));
+        if running_max(running, false, config) <= nth || (is_late && refresh.barriers < barriers) {
+            refresh.cancel.abort();
+        }
+    }
 }
 
 impl Periodic for RefreshJob {
@@ -85,14 +96,15 @@ impl Periodic for RefreshJob {
                     continue;
                 }
                 let (begun_ms, (cancel, registration)) = (now_ms(), AbortHandle::new_pair());
-                running.insert(view.key(), Running { is_rebuild, begun_ms, cancel });
+                let barriers = executor.inventory.leases.barriers();
+                running.insert(view.key(), Running { is_rebuild, begun_ms, barriers, cancel });
                 steps.push(async move {
                     let step = cx.unless_stopping(Box::pin(unless_obsolete(executor, &view)));
                     let done = Abortable::new(step, registration).await.unwrap_or(Ok(true));
                     (view, begun_ms, done)
                 });
             }
-            preempt(&running, &cx.config);
+            preempt(&running, executor, now_ms());
             if steps.is_empty() {
                 return outcome;
             }
