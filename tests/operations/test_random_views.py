@@ -138,12 +138,14 @@ class Trial:
         self.counts[reason or method] += 1
         return position
 
-    def refresh(self, name):
+    def refresh(self, name, is_awaited=False):
+        """A wait ends only once the views at every level below have the writes too."""
         index = self.sql("SELECT log_index()")[0][0]
-        if self.views[name][1]:
-            for source in self.views:
-                if f"{{{source}}}" in self.views[name][0]:
-                    self.refresh(source)
+        query, is_automatic = self.views[name]
+        for source in self.views if is_automatic or is_awaited else []:
+            if f"{{{source}}}" in query:
+                self.refresh(source, is_awaited=True)
+        if is_automatic:
             self.sql(f"SELECT wait_for_view('{name}', {index})")
             present = self.sql(self.filled(self.views[name][0]))
             assert Counter(self.sql(f"SELECT * FROM {name}")) == Counter(present)
