@@ -49,7 +49,9 @@ def verify_erasure(trial: Trial, erasure_id: int) -> None:
 
 def can_erase(tables: list[Table], column: int, keys: frozenset) -> bool | None:
     """An erasure may be refused only if a table has had another key, and must be without one."""
-    if any(it.now.without(keys, column) != it.now and not it.now.has_key for it in tables):
+    # No write can copy the rows of a dropped table, so it needs no key.
+    keyless = [it.now for it in tables if it.is_live and not it.now.has_key]
+    if any(it.without(keys, column) != it for it in keyless):
         return False
     types = {it.by_id(column).type for table in tables for it in table.states() if it.by_id(column)}
     is_same = all(it.key == column for table in tables for it in table.states())
