@@ -136,6 +136,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         summary: "Puts back data files that are missing or corrupt, from a copy or a backup.",
         headers: &[],
         takes: &[json::<lost_files::RepairFiles>()],
+        is_body_optional: true,
         gives: &[(200, &[json::<lost_files::FilesRepaired>()])],
         call: |call| lost_files::repair(call).boxed(),
         ..COMMAND
@@ -146,6 +147,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         summary: "Discards the rows of lost data files, or reports what that would lose.",
         headers: &[ACTOR],
         takes: &[json::<lost_files::DiscardFiles>()],
+        is_body_optional: true,
         gives: &[(200, &[json::<lost_files::FilesDiscarded>()])],
         call: |call| lost_files::discard(call).boxed(),
         ..COMMAND
