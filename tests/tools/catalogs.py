@@ -91,7 +91,7 @@ METABASE_COLUMNS = """
     FROM pg_catalog.pg_class AS pc
     INNER JOIN pg_catalog.pg_attribute AS pa ON pa.attrelid = pc.oid
     INNER JOIN pg_catalog.pg_type AS pt ON pt.oid = pa.atttypid
-    WHERE pc.relkind = 'm' AND pa.attnum >= 1
+    WHERE pc.relkind = 'm' AND pa.attnum >= 1 AND pc.relname IN ('revenue')
     ORDER BY "database-position" ASC"""
 METABASE_PRIVILEGES = """
     WITH privileges AS (
