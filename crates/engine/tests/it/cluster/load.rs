@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use alluvium_engine::{Error, Node};
 use alluvium_types::LogIndex;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -45,7 +45,13 @@ struct Written {
     slowest: Duration,
 }
 
-async fn write(node: Node, first: i64, stop: watch::Receiver<bool>) -> Written {
+/// `served` counts the writers that have written a row.
+async fn write(
+    node: Node,
+    first: i64,
+    stop: watch::Receiver<bool>,
+    served: &watch::Sender<i64>,
+) -> Written {
     let (mut numbered, mut written) = (Numbered::open(&node, "load").await, Written::default());
     while !*stop.borrow() {
         let value = first + written.count;
@@ -62,6 +68,9 @@ async fn write(node: Node, first: i64, stop: watch::Receiver<bool>) -> Written {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         written.count += 1;
+        if written.count == 1 {
+            served.send_modify(|count| *count += 1);
+        }
         written.sum += value;
         written.slowest = written.slowest.max(began.elapsed());
     }
@@ -134,10 +143,10 @@ async fn museum_m45_a_cluster_keeps_its_quorum_while_it_writes_snapshots_and_pur
     let three = Three::with_log(LOG).await;
     register(&three.nodes[0]).await;
     let term = three.nodes[0].status().await.expect("status").term;
-    let (stop, stopped) = watch::channel(false);
+    let ((stop, stopped), served) = (watch::channel(false), watch::Sender::new(0));
     let writers = (0..3 * WRITERS).map(|writer| {
         let node = three.nodes[usize::try_from(writer % 3).expect("small")].clone();
-        write(node, writer * 10_000_000, stopped.clone())
+        write(node, writer * 10_000_000, stopped.clone(), &served)
     });
     let purged: Vec<_> = three.nodes.iter().map(|_| watch::Sender::new(false)).collect();
     let watchers = three.nodes.iter().zip(&purged);
@@ -150,7 +159,11 @@ async fn museum_m45_a_cluster_keeps_its_quorum_while_it_writes_snapshots_and_pur
         let all = purged.iter().map(|purged| async {
             purged.subscribe().wait_for(|purged| *purged).await.expect("it is watched");
         });
-        let all = tokio::time::timeout(PURGED_MAX, join_all(all)).await;
+        // A writer may still be opening its session, which a full log delays.
+        let each = async {
+            served.subscribe().wait_for(|count| *count == 3 * WRITERS).await.expect("it counts");
+        };
+        let all = tokio::time::timeout(PURGED_MAX, join(join_all(all), each)).await;
         stop.send_replace(true);
         all
     };
