@@ -11,9 +11,11 @@ use alluvium_materialize::object_key;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::SweepRecord;
 use alluvium_types::{Command, DatasetKey, FileId, LogIndex, Swept, limits};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::context::Context;
 use crate::error::{Error, error_chain};
+use crate::files::backfill::AT_ONCE;
 use crate::files::external_holds::ExternalHolds;
 use crate::files::inventory::FileInventory;
 use crate::files::jobs::{Failure, FileKey, wait_round};
@@ -141,13 +143,14 @@ impl GarbageCollector {
 
     /// Proposes to remove the records of files that every member has deleted.
     async fn propose_swept(&self, done: BTreeMap<DatasetKey, Vec<FileId>>) -> Result<(), Error> {
-        for (dataset, files) in done {
+        let propose = |(dataset, files): (DatasetKey, Vec<FileId>)| async move {
             for files in files.chunks(limits::SWEPT_FILES_MAX) {
                 let command = Command::Swept(Swept { dataset, files: files.to_vec() });
                 self.proposer.propose_leading(command).await?;
             }
-        }
-        Ok(())
+            Ok(())
+        };
+        stream::iter(done).map(propose).buffer_unordered(AT_ONCE).try_collect().await
     }
 
     /// Returns whether this node may delete the only copy: it leads, and digests were compared since the object was released.

@@ -139,7 +139,7 @@ impl Materializer {
             BTreeSet::from_iter(self.inventory.jobs.failures().into_iter().map(|it| it.0));
         let mut seals = self.due()?.seals;
         seals.retain(|key| !failing.contains(key));
-        self.make_files(seals.clone()).await;
+        self.make_seals(seals.clone()).await;
         let has_backfilled = self.backfill_seals(&failing).await?;
         let planned = self.due()?.seals;
         Ok(has_backfilled || seals.iter().any(|key| !planned.contains(key)))

@@ -95,7 +95,7 @@ impl FileWorker {
             compactions.len()
         );
         self.runner.note_progress(Job::Files, due);
-        let mut failed = self.materializer.make_files(seals).await;
+        let mut failed = self.materializer.make_seals(seals).await;
         failed |= self.materializer.make_beside_seals(loads).await;
         // What is applied after this is not known to be complete.
         let seen = self.cx.applied();

@@ -4,9 +4,11 @@
 //! on the metadata is durable, and a snapshot covers it. The unsealed rows of a table that has lost
 //! rows are then in that snapshot alone.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use alluvium_state_machine::record::FileContent;
 use alluvium_state_machine::{MetaStore as _, catalog};
 use alluvium_types::{Command, DatasetKey, LogIndex, Rejection, Seal, Swept};
 
@@ -142,14 +144,30 @@ impl LogTruncator {
         let bounds = self.cx.raft.log_bounds()?;
         let first = bounds.first.map_or(0, |first| first.0);
         let middle = LogIndex(first.midpoint(bounds.committed.0));
+        // A planned seal holds the log back anyway. A second one would only lengthen the queue.
+        let sealing = self.tables_being_sealed()?;
         for record in catalog::live(self.cx.view(), LogIndex::MAX)? {
             let counters = catalog::counters(self.cx.view(), record.dataset)?;
             let is_old = counters.unsealed_deltas > 0 && (all || counters.unsealed_first <= middle);
-            if is_old && self.proposer.first_lost(record.dataset)?.is_none() {
+            if is_old
+                && !sealing.contains(&record.dataset)
+                && self.proposer.first_lost(record.dataset)?.is_none()
+            {
                 self.seal(record.dataset).await?;
             }
         }
         Ok(())
+    }
+
+    fn tables_being_sealed(&self) -> Result<BTreeSet<DatasetKey>, Error> {
+        let mut tables = BTreeSet::new();
+        for (dataset, file) in catalog::planned(self.cx.view())? {
+            let plan = catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)?;
+            if plan.is_some_and(|it| matches!(it.content, FileContent::Seal { .. })) {
+                tables.insert(dataset);
+            }
+        }
+        Ok(tables)
     }
 
     async fn seal(&self, dataset: DatasetKey) -> Result<(), Error> {

@@ -1,6 +1,7 @@
 //! A store that takes requests and never answers them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use alluvium_engine::{Config, Node, RegisterOptions};
 use alluvium_storage::{FaultRates, FaultStore};
@@ -62,4 +63,33 @@ async fn a_write_to_a_store_that_hangs_ends_as_unavailable_before_its_deadline()
     .await;
     assert!(!lake.node.bucket_errors(Some("lake"), 0, 1).expect("known").is_empty());
     assert_eq!(lake.number("SELECT count(*) FROM there").await.expect("answers"), 10);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_seal_that_hangs_delays_no_seal_of_another_table() {
+    let store = Arc::new(FaultStore::new(Arc::new(InMemory::new()), 1, FaultRates::NONE));
+    let root = tempfile::tempdir().expect("a directory");
+    let mut config = Config::single(root.path().join("node"));
+    config.shared_buckets.insert("bare".to_owned(), Arc::clone(&store) as _);
+    let lake = Lake { node: Node::open(config).await.expect("opens").into(), root };
+    let (node, caller) = (&lake.node, caller());
+    for (name, bucket) in [("there", "bare"), ("here", "local")] {
+        let options =
+            RegisterOptions { bucket: bucket.to_owned(), ..RegisterOptions::keyed(&["id"]) };
+        node.register(&caller, name, schema(), options).await.expect("registers");
+        node.append(&caller, name, vec![rows(0..10)]).await.expect("acknowledged");
+    }
+    store.set_rates(FaultRates { slow_one_in: 1, slow_ms_max: 1 << 34, ..FaultRates::NONE });
+    let other = async {
+        let planned = "SELECT count(*) FROM system.log WHERE kind = 'seal'";
+        while lake.number(planned).await.expect("answers") == 0 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        node.seal(&caller, "here").await.expect("seals")
+    };
+    tokio::select! {
+        biased;
+        ended = node.seal(&caller, "there") => panic!("the seal that hangs ended first: {ended:?}"),
+        report = other => assert_eq!(report.rows, 10),
+    }
 }

@@ -1,0 +1,196 @@
+//! The order in which planned seals are written.
+//!
+//! A seal mostly waits: for its bucket, for the copies of other members, and for its attestation.
+//! So several tables are sealed at once, each in the order of its plans. Seals that a client
+//! requested have slots of their own, and do not wait for the backlog of automatic ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::FileContent;
+use alluvium_types::{DatasetKey, FileId, LogIndex};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+
+use crate::api::Caller;
+use crate::error::Error;
+use crate::files::backfill::{AT_ONCE, AT_ONCE_BYTES};
+use crate::files::jobs::FileKey;
+use crate::files::materializer::{Materializer, Planned};
+
+/// What decides when a seal may begin.
+#[derive(Debug, Clone, Copy, Default)]
+struct Seal {
+    /// The size of its rows in the log.
+    bytes: u64,
+    is_requested: bool,
+}
+
+#[derive(Debug, Default)]
+struct SealQueue {
+    /// Oldest first.
+    waiting: BTreeMap<(FileId, DatasetKey), Seal>,
+    running: BTreeMap<DatasetKey, Seal>,
+}
+
+impl SealQueue {
+    fn push(&mut self, (dataset, file): FileKey, seal: Seal) {
+        if seal.is_requested {
+            // It must wait for the earlier seals of its table.
+            let earlier = self.waiting.iter_mut().filter(|((_, table), _)| *table == dataset);
+            earlier.for_each(|(_, earlier)| earlier.is_requested = true);
+        }
+        self.waiting.insert((file, dataset), seal);
+    }
+
+    /// Takes the next seal that may begin now.
+    fn begin(&mut self) -> Option<FileKey> {
+        let (file, dataset) = self.next(true).or_else(|| self.next(false))?;
+        let seal = self.waiting.remove(&(file, dataset))?;
+        self.running.insert(dataset, seal);
+        Some((dataset, file))
+    }
+
+    /// Returns the oldest requested or automatic seal of an idle table, if there is room for it.
+    fn next(&self, is_requested: bool) -> Option<(FileId, DatasetKey)> {
+        let is_of_kind = |seal: &Seal| seal.is_requested == is_requested;
+        let mut busy = BTreeSet::from_iter(self.running.keys());
+        let (key, seal) = self
+            .waiting
+            .iter()
+            .find(|((_, table), seal)| busy.insert(table) && is_of_kind(seal))?;
+        let slots = self.running.values().filter(|it| is_of_kind(it)).count();
+        let bytes = self.running.values().map(|it| it.bytes).fold(seal.bytes, u64::saturating_add);
+        (slots == 0 || (slots < AT_ONCE && bytes <= AT_ONCE_BYTES)).then_some(*key)
+    }
+
+    fn end(&mut self, dataset: DatasetKey) -> Option<Seal> {
+        self.running.remove(&dataset)
+    }
+}
+
+impl Materializer {
+    /// Writes planned seals, and returns whether one failed. Seals that are planned meanwhile are
+    /// written too, but only until these have ended: the other file jobs need their turn.
+    pub(super) async fn make_seals(&self, seals: Planned) -> bool {
+        let (jobs, mut queue) = (&self.inventory.jobs, SealQueue::default());
+        let mut unfinished = BTreeSet::from_iter(seals);
+        for key in &unfinished {
+            queue.push(*key, self.seal_of(*key).ok().flatten().unwrap_or_default());
+        }
+        // A file that has failed is retried by the next round.
+        let mut seen = BTreeSet::from_iter(jobs.failures().into_iter().map(|(key, _)| key));
+        seen.extend(&unfinished);
+        let (mut running, mut failed, mut was_woken) = (FuturesUnordered::new(), false, false);
+        loop {
+            while !unfinished.is_empty()
+                && !self.cx.raft.is_quarantined()
+                && let Some(key) = queue.begin()
+            {
+                running.push(async move { (key, self.make_files(vec![key]).await) });
+            }
+            tokio::select! {
+                biased;
+                ended = running.next() => {
+                    let Some((key, has_failed)) = ended else { break };
+                    failed |= has_failed;
+                    unfinished.remove(&key);
+                    if queue.end(key.0).is_some_and(|it| it.is_requested) && !running.is_empty() {
+                        jobs.round_ended();
+                    }
+                }
+                () = jobs.woken() => {
+                    was_woken = true;
+                    // The next round meets the same error, and reports it.
+                    drop(self.queue_new_seals(&mut queue, &mut seen));
+                }
+            }
+        }
+        if was_woken {
+            jobs.wake();
+        }
+        failed
+    }
+
+    fn queue_new_seals(
+        &self,
+        queue: &mut SealQueue,
+        seen: &mut BTreeSet<FileKey>,
+    ) -> Result<(), Error> {
+        for key in catalog::planned(self.cx.view())? {
+            if seen.insert(key)
+                && let Some(seal) = self.seal_of(key)?
+            {
+                queue.push(key, seal);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the file is not a seal.
+    fn seal_of(&self, (dataset, file): FileKey) -> Result<Option<Seal>, Error> {
+        let (view, planned_at) = (self.cx.view(), LogIndex(file.0));
+        let content = catalog::file(view, dataset, file, LogIndex::MAX)?.map(|it| it.content);
+        let Some(FileContent::Seal { first, last }) = content else { return Ok(None) };
+        let deltas = catalog::deltas_in(view, dataset, first, last, planned_at)?;
+        // A write that fills its table's buffer plans a seal too, but does not wait for it.
+        let is_requested = last < planned_at && self.is_of_client(planned_at);
+        Ok(Some(Seal { bytes: deltas.iter().map(|(_, it)| it.bytes).sum(), is_requested }))
+    }
+
+    fn is_of_client(&self, index: LogIndex) -> bool {
+        let envelope = self.cx.raft.log_entry(index).ok().and_then(|it| it.envelope().ok());
+        envelope.is_some_and(|it| it.actor != Caller::system().actor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alluvium_types::{DatasetId, Incarnation};
+
+    use super::*;
+
+    fn key_of(table: u64) -> DatasetKey {
+        DatasetKey { id: DatasetId([0; 16]), incarnation: Incarnation(table) }
+    }
+
+    fn queue_of(seals: &[(u64, u64, bool)]) -> SealQueue {
+        let mut queue = SealQueue::default();
+        for (file, &(table, bytes, is_requested)) in (1..).zip(seals) {
+            queue.push((key_of(table), FileId(file)), Seal { bytes, is_requested });
+        }
+        queue
+    }
+
+    fn begun(queue: &mut SealQueue) -> Vec<u64> {
+        std::iter::from_fn(|| queue.begin()).map(|(_, file)| file.0).collect()
+    }
+
+    #[test]
+    fn tables_are_sealed_together_and_each_in_the_order_of_its_plans() {
+        let mut queue = queue_of(&[(9, 1, false), (9, 1, false), (3, 1, false), (9, 1, false)]);
+        assert_eq!(begun(&mut queue), [1, 3]);
+        queue.end(key_of(9));
+        assert_eq!(begun(&mut queue), [2]);
+    }
+
+    #[test]
+    fn a_requested_seal_and_the_earlier_ones_of_its_table_pass_the_backlog() {
+        let backlog = Vec::from_iter((1..=20).map(|table| (table, 1, false)));
+        let mut queue = queue_of(&backlog);
+        assert_eq!(begun(&mut queue).len(), AT_ONCE);
+        queue.push((key_of(20), FileId(21)), Seal { bytes: 1, is_requested: true });
+        assert_eq!(begun(&mut queue), [20]);
+        queue.end(key_of(20));
+        assert_eq!(begun(&mut queue), [21]);
+    }
+
+    #[test]
+    fn a_large_seal_runs_alone_and_later_ones_do_not_pass_it() {
+        let mut queue = queue_of(&[(1, 1, false), (2, AT_ONCE_BYTES, false), (3, 1, false)]);
+        for file in 1..=3 {
+            assert_eq!(begun(&mut queue), [file]);
+            queue.end(key_of(file));
+        }
+    }
+}
