@@ -1,8 +1,8 @@
 //! Checkouts that share a target directory.
 //!
 //! Cargo gives our crates the same artifacts in every checkout and compares only modification times,
-//! so it would take the newer build of another checkout for ours. A switch therefore removes the
-//! build directories of our crates.
+//! so it would take the newer build of another checkout for ours. A switch therefore sets the
+//! build directories of our crates aside, and a switch back restores them.
 //!
 //! rustc discards its incremental cache when the working directory changes, unless a
 //! `--remap-path-prefix` hides that directory. It also discards the cache when those flags change.
@@ -21,10 +21,14 @@ use crate::child;
 const LIST: &str = "checkouts.txt";
 /// The file in the target directory that names the checkout of the last build.
 pub(crate) const LAST: &str = "last-checkout.txt";
+/// The directory in the target directory that has the builds of the checkout before that one.
+const PARKED: &str = "parked";
+/// Cargo builds it before the switch, so its build may be of either checkout.
+const XTASK: &str = "alluvium-xtask";
 /// Deleted checkouts stay listed, because continuous integration clones to the same path again.
 const CHECKOUTS_MAX: usize = 16;
 
-/// Makes the next build compile our crates again if the last one came from another checkout.
+/// Keeps the next build from using our crates as another checkout has built them.
 pub(crate) fn enter() -> Result<()> {
     let target = child::target_dir()?;
     switch(&target, &child::root()?.to_string_lossy())
@@ -33,20 +37,49 @@ pub(crate) fn enter() -> Result<()> {
 
 #[expect(clippy::disallowed_methods, reason = "a lost record costs only a rebuild")]
 fn switch(target: &Path, checkout: &str) -> std::io::Result<()> {
-    if fs::read_to_string(target.join(LAST)).is_ok_and(|last| last == checkout) {
+    let (parked, leaving) = (target.join(PARKED), target.join("parking"));
+    let last = fs::read_to_string(target.join(LAST)).unwrap_or_default();
+    if last == checkout {
         return Ok(());
     }
+    fs::create_dir_all(target)?;
+    // If the switch is interrupted, the builds belong to no checkout.
+    fs::write(target.join(LAST), "")?;
+    remove(&leaving)?;
+    move_builds(target, &leaving)?;
+    if fs::read_to_string(parked.join(LAST)).is_ok_and(|owner| owner == checkout) {
+        move_builds(&parked, target)?;
+    }
+    remove(&parked)?;
+    fs::write(leaving.join(LAST), last)?;
+    fs::rename(leaving, parked)?;
+    fs::write(target.join(LAST), checkout)
+}
+
+/// Moves the build directories of our crates, and removes that of xtask.
+#[expect(clippy::disallowed_methods, reason = "a lost build costs only a rebuild")]
+fn move_builds(from: &Path, to: &Path) -> std::io::Result<()> {
     for profile in ["debug", "release", "distribution"] {
-        let packages = target.join(profile).join("build");
-        fs::create_dir_all(&packages)?;
-        for package in fs::read_dir(&packages)? {
-            let package = package?;
-            if package.file_name().to_string_lossy().starts_with("alluvium-") {
-                fs::remove_dir_all(package.path())?;
+        let [from, to] = [from, to].map(|root| root.join(profile).join("build"));
+        fs::create_dir_all(&from)?;
+        fs::create_dir_all(&to)?;
+        for package in fs::read_dir(&from)? {
+            let name = package?.file_name();
+            if name == XTASK {
+                remove(&from.join(&name))?;
+            } else if name.to_string_lossy().starts_with("alluvium-") {
+                fs::rename(from.join(&name), to.join(&name))?;
             }
         }
     }
-    fs::write(target.join(LAST), checkout)
+    Ok(())
+}
+
+fn remove(directory: &Path) -> std::io::Result<()> {
+    match fs::remove_dir_all(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
 }
 
 /// Returns the flags for rustc, which are the same in every known checkout.
@@ -80,18 +113,23 @@ mod tests {
     use super::{CHECKOUTS_MAX, fs, register, switch};
 
     #[test]
-    fn only_a_switch_removes_builds_and_only_ours() {
+    fn a_checkout_finds_only_its_own_builds_of_our_crates_and_all_of_dependencies() {
         let target = std::env::temp_dir().join(format!("alluvium-switch-{}", std::process::id()));
-        let paths = ["alluvium-cli", "tokio"].map(|it| target.join("release/build").join(it));
-        let kept = ["/a", "/a", "/b"].map(|checkout| {
-            for path in &paths {
-                fs::create_dir_all(path).expect("a directory");
-            }
+        let packages = ["alluvium-cli", "alluvium-xtask", "tokio"];
+        let paths = packages.map(|it| target.join("release/build").join(it));
+        // Each build leaves a directory that is named after its checkout.
+        let found = ["a", "a", "b", "a", "c", "b"].map(|checkout| {
             switch(&target, checkout).expect("is recorded");
-            paths.each_ref().map(|path| path.exists())
+            let builders = paths.each_ref().map(|path| {
+                String::from_iter(["a", "b", "c"].into_iter().filter(|it| path.join(it).exists()))
+            });
+            for path in &paths {
+                fs::create_dir_all(path.join(checkout)).expect("a directory");
+            }
+            builders.join(",")
         });
         fs::remove_dir_all(&target).expect("is removed");
-        assert_eq!(kept, [[false, true], [true, true], [false, true]]);
+        assert_eq!(found, [",,", "a,a,a", ",,a", "a,,ab", ",,ab", ",,abc"]);
     }
 
     #[test]
