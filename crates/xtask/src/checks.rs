@@ -64,7 +64,16 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
         |steps| build(steps, extent),
     );
     let (Some(python), Some(())) = (python, built) else { return steps.conclude("test") };
-    steps.run("tests", || child::run(&mut nextest(extent, &python, &args)?));
+    let tests = || child::run(&mut nextest(extent, &python, &args)?);
+    if !is_all {
+        steps.run("tests", tests);
+    }
+    // These inject faults by the clock, and run alone.
+    steps.run("jepsen", || jepsen::short_run(extent));
+    if is_all {
+        steps.run("jepsen: progress and readiness", jepsen::half_broken_runs);
+        steps.run("injected bugs: simulator and jepsen", jepsen::prove);
+    }
     // Each of these uses one core.
     steps.concurrently(
         |steps| {
@@ -75,11 +84,9 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
         },
         |steps| steps.run("console in a browser", || console::test(extent)),
     );
-    // These inject faults by the clock, and run alone.
-    steps.run("jepsen", || jepsen::short_run(extent));
     if is_all {
-        steps.run("jepsen: progress and readiness", jepsen::half_broken_runs);
-        steps.run("injected bugs: simulator and jepsen", jepsen::prove);
+        // Last, so that a failure of a short step shows within minutes.
+        steps.run("tests", tests);
     }
     steps.conclude("test")
 }
