@@ -24,8 +24,10 @@ const QUICK: [&str; 6] = [
     "--seed",
     "1",
 ];
-/// The run of `cargo xtask test --all` and of `--ci`: about two minutes.
-const SHORT: [&str; 6] = [
+/// The run of `cargo xtask test --all` and of `--ci`: about two minutes. Its clients saturate the
+/// machine, so [`HALF_BROKEN`] checks the progress under its one-way partition.
+const SHORT: [&str; 7] = [
+    "--safety-only",
     "--nemesis",
     "kill/leader,kill/all,pause/leader,partition/leader-minority,partition/oneway-in,wire/loss,\
      wire/dup-reorder,powercut/one,powercut/all",
@@ -46,7 +48,15 @@ const HALF_BROKEN: [(&str, [&str; 4]); 2] = [
             "clock/leader-days-ahead,clock/leader-hours-behind,clock/follower-hours-ahead",
         ],
     ),
-    ("links", ["--nodes", "5", "--nemesis", "partition/leader-inbound,partition/partial,bucket"]),
+    (
+        "links",
+        [
+            "--nodes",
+            "5",
+            "--nemesis",
+            "partition/oneway-in,partition/leader-inbound,partition/partial,bucket",
+        ],
+    ),
 ];
 /// One round of faults, under a load that leaves five unoptimized nodes time for their file jobs.
 const LIGHT_ROUND: [&str; 8] =
@@ -125,7 +135,7 @@ fn previous_revision(args: &[String]) -> Result<(Option<String>, Vec<String>)> {
 /// Runs a short history on the build of the tests.
 pub(crate) fn short_run(extent: Extent) -> Result<()> {
     let mut short = harness("debug", Some(&keep("debug", "alluvium-debug")?))?;
-    short.args(if extent == Extent::All { SHORT } else { QUICK });
+    short.args(if extent == Extent::All { SHORT.as_slice() } else { &QUICK });
     judge(short.arg("--out").arg(child::target_dir()?.join("jepsen/short")))
 }
 

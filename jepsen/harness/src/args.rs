@@ -42,6 +42,9 @@ pub(crate) struct Args {
     /// Operations a second of all clients together, at most.
     #[arg(long, default_value_t = 400)]
     pub(crate) rate: u64,
+    /// Do not check progress and readiness, whose deadlines need spare CPU time.
+    #[arg(long)]
+    pub(crate) safety_only: bool,
     /// How much log a node keeps, in MiB, beyond what it needs. The less it is, the more often a node that was away
     /// is given a snapshot.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(2..=1024))]

@@ -85,6 +85,8 @@ pub(crate) struct Bounds<'a> {
     pub(crate) end_ns: u64,
     /// Whether a cluster that does not come together once has shown what the run is for.
     pub(crate) is_once_enough: bool,
+    /// Whether progress and readiness are checked under half-broken faults.
+    pub(crate) checks_progress: bool,
 }
 
 /// Does the acts.
@@ -127,7 +129,8 @@ impl Deeds {
     }
 
     fn perform(&mut self, world: &mut World, act: Act, bounds: &Bounds<'_>) -> Next {
-        let prober = act.mode.is_half_broken().then(|| self.prober(world, bounds)).flatten();
+        let is_probed = bounds.checks_progress && act.mode.is_half_broken();
+        let prober = is_probed.then(|| self.prober(world, bounds)).flatten();
         let begun_ns = bounds.clock.monotonic_ns();
         let installed = match world.install(act.mode) {
             Ok(installed) => installed,

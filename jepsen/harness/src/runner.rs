@@ -229,7 +229,12 @@ impl Run {
         }
         let end_ns = nemesis::after(&self.clock, self.args.time());
         let acts = schedule::plan(modes, self.args.time(), self.args.seed);
-        let bounds = Bounds { clock: &self.clock, end_ns, is_once_enough: self.args.expect_caught };
+        let bounds = Bounds {
+            clock: &self.clock,
+            end_ns,
+            is_once_enough: self.args.expect_caught,
+            checks_progress: !self.args.safety_only,
+        };
         nemesis::perform(world, &acts, &bounds)
     }
 
