@@ -3,7 +3,7 @@
 use crate::checks::Extent;
 use crate::tidy::doc_hash;
 use crate::tree::Tree;
-use crate::{binary, child, setup, stats as size_tables, tidy as rules, ui};
+use crate::{binary, checkouts, child, setup, stats as size_tables, tidy as rules, ui};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::process::Command;
 
@@ -76,6 +76,7 @@ pub(crate) fn sim(args: &[String]) -> Result<()> {
     let run = ["run", "--release", "--quiet", "--package", "alluvium-simulation"];
     let is_planted = args.iter().any(|arg| arg == "--self-proof");
     let features = if is_planted { &["--features", "planted"][..] } else { &[] };
+    checkouts::enter()?;
     child::run(child::cargo(&run)?.args(features).arg("--").args(args))
 }
 
@@ -151,6 +152,7 @@ fn bench_command() -> Result<Command> {
 /// Regenerates the committed protobuf code.
 pub(crate) fn codegen(args: &[String]) -> Result<()> {
     ensure!(child::root()?.join(CODEGEN).exists(), "{CODEGEN} does not exist");
+    checkouts::enter()?;
     let mut command = child::cargo(&["run", "--manifest-path", CODEGEN, "--"])?;
     child::run(command.args(args))
 }
