@@ -180,19 +180,17 @@ impl Materializer {
         let (mut asking, mut polls) = (FuturesUnordered::new(), 0);
         let is_seal = matches!(plan.content, FileContent::Seal { .. });
         let timed_out = &self.planned.timed_out[usize::from(is_seal)];
-        let polls_max = if timed_out.load(Ordering::Relaxed) { 1 } else { POLLS_MAX };
+        let polls_max = if timed_out.swap(false, Ordering::Relaxed) { 1 } else { POLLS_MAX };
         let polls_max = polls_max + made.digest.len_bytes / BYTES_PER_POLL;
         while polls < polls_max {
             let membership = self.cx.raft.membership();
             let voters = membership.get_joint_config();
             if holders.is_majority(own, leader, voters) {
-                timed_out.store(false, Ordering::Relaxed);
                 return Ok(true);
             }
             if let Some((bytes, nodes)) = holders.take_adoptable(leader, voters)
                 && self.adopt(place, bytes, nodes, made).await?
             {
-                timed_out.store(false, Ordering::Relaxed);
                 // The voters may have changed while the file was copied.
                 return Ok(self.cx.raft.membership().get_joint_config() == voters);
             }

@@ -30,10 +30,24 @@ struct Seal {
 struct SealQueue {
     /// Oldest first.
     waiting: BTreeMap<(FileId, DatasetKey), Seal>,
-    running: BTreeMap<DatasetKey, Seal>,
+    running: BTreeMap<DatasetKey, (FileId, Seal)>,
+    /// The seals that the round began with, until they end.
+    initial: BTreeSet<FileKey>,
+    /// The running seals that began beside an initial one. Any of them may hang, so further seals
+    /// begin until these have ended too. Then the other file jobs get their turn.
+    beside_initial: BTreeSet<FileKey>,
 }
 
 impl SealQueue {
+    fn new(seals: impl IntoIterator<Item = (FileKey, Seal)>) -> Self {
+        let mut queue = Self::default();
+        for (key, seal) in seals {
+            queue.initial.insert(key);
+            queue.push(key, seal);
+        }
+        queue
+    }
+
     fn push(&mut self, (dataset, file): FileKey, seal: Seal) {
         if seal.is_requested {
             // It must wait for the earlier seals of its table.
@@ -45,9 +59,15 @@ impl SealQueue {
 
     /// Takes the next seal that may begin now.
     fn begin(&mut self) -> Option<FileKey> {
+        if self.initial.is_empty() && self.beside_initial.is_empty() {
+            return None;
+        }
         let (file, dataset) = self.next(true).or_else(|| self.next(false))?;
         let seal = self.waiting.remove(&(file, dataset))?;
-        self.running.insert(dataset, seal);
+        self.running.insert(dataset, (file, seal));
+        if !self.initial.is_empty() {
+            self.beside_initial.insert((dataset, file));
+        }
         Some((dataset, file))
     }
 
@@ -55,36 +75,39 @@ impl SealQueue {
     fn next(&self, is_requested: bool) -> Option<(FileId, DatasetKey)> {
         let is_of_kind = |seal: &Seal| seal.is_requested == is_requested;
         let mut busy = BTreeSet::from_iter(self.running.keys());
-        let (key, seal) = self
-            .waiting
-            .iter()
-            .find(|((_, table), seal)| busy.insert(table) && is_of_kind(seal))?;
-        let slots = self.running.values().filter(|it| is_of_kind(it)).count();
-        let bytes = self.running.values().map(|it| it.bytes).fold(seal.bytes, u64::saturating_add);
-        (slots == 0 || (slots < AT_ONCE && bytes <= AT_ONCE_BYTES)).then_some(*key)
+        let mut waiting = self.waiting.iter();
+        let (key, seal) =
+            waiting.find(|((_, table), seal)| busy.insert(table) && is_of_kind(seal))?;
+        let running = || self.running.values().map(|(_, seal)| seal);
+        let slots = running().filter(|it| is_of_kind(it)).count();
+        let bytes = running().map(|it| it.bytes).fold(seal.bytes, u64::saturating_add);
+        // Neither kind starves the other, but two oversized seals never run together.
+        let is_oversized = |seal: &Seal| AT_ONCE_BYTES < seal.bytes;
+        let is_first = slots == 0 && !(is_oversized(seal) && running().any(is_oversized));
+        (is_first || (slots < AT_ONCE && bytes <= AT_ONCE_BYTES)).then_some(*key)
     }
 
     fn end(&mut self, dataset: DatasetKey) -> Option<Seal> {
-        self.running.remove(&dataset)
+        let (file, seal) = self.running.remove(&dataset)?;
+        self.initial.remove(&(dataset, file));
+        self.beside_initial.remove(&(dataset, file));
+        Some(seal)
     }
 }
 
 impl Materializer {
-    /// Writes planned seals, and returns whether one failed. Seals that are planned meanwhile are
-    /// written too, but only until these have ended: the other file jobs need their turn.
+    /// Writes planned seals, and some that are planned meanwhile. Returns whether one failed.
     pub(super) async fn make_seals(&self, seals: Planned) -> bool {
-        let (jobs, mut queue) = (&self.inventory.jobs, SealQueue::default());
-        let mut unfinished = BTreeSet::from_iter(seals);
-        for key in &unfinished {
-            queue.push(*key, self.seal_of(*key).ok().flatten().unwrap_or_default());
-        }
+        let jobs = &self.inventory.jobs;
         // A file that has failed is retried by the next round.
         let mut seen = BTreeSet::from_iter(jobs.failures().into_iter().map(|(key, _)| key));
-        seen.extend(&unfinished);
+        seen.extend(&seals);
+        // A plan that cannot be read fails when its file is written.
+        let described = |key| (key, self.seal_of(key).ok().flatten().unwrap_or_default());
+        let mut queue = SealQueue::new(seals.into_iter().map(described));
         let (mut running, mut failed, mut was_woken) = (FuturesUnordered::new(), false, false);
         loop {
-            while !unfinished.is_empty()
-                && !self.cx.raft.is_quarantined()
+            while !self.cx.raft.is_quarantined()
                 && let Some(key) = queue.begin()
             {
                 running.push(async move { (key, self.make_files(vec![key]).await) });
@@ -94,7 +117,6 @@ impl Materializer {
                 ended = running.next() => {
                     let Some((key, has_failed)) = ended else { break };
                     failed |= has_failed;
-                    unfinished.remove(&key);
                     if queue.end(key.0).is_some_and(|it| it.is_requested) && !running.is_empty() {
                         jobs.round_ended();
                     }
@@ -155,11 +177,9 @@ mod tests {
     }
 
     fn queue_of(seals: &[(u64, u64, bool)]) -> SealQueue {
-        let mut queue = SealQueue::default();
-        for (file, &(table, bytes, is_requested)) in (1..).zip(seals) {
-            queue.push((key_of(table), FileId(file)), Seal { bytes, is_requested });
-        }
-        queue
+        SealQueue::new((1..).zip(seals).map(|(file, &(table, bytes, is_requested))| {
+            ((key_of(table), FileId(file)), Seal { bytes, is_requested })
+        }))
     }
 
     fn begun(queue: &mut SealQueue) -> Vec<u64> {
@@ -192,5 +212,30 @@ mod tests {
             assert_eq!(begun(&mut queue), [file]);
             queue.end(key_of(file));
         }
+    }
+
+    #[test]
+    fn only_a_small_seal_of_the_other_kind_runs_beside_an_oversized_one() {
+        let oversized = AT_ONCE_BYTES + 1;
+        let mut queue = queue_of(&[(1, oversized, true), (2, 1, false), (3, oversized, false)]);
+        assert_eq!(begun(&mut queue), [1, 2]);
+        queue.end(key_of(2));
+        assert_eq!(begun(&mut queue), [0; 0]);
+        queue.end(key_of(1));
+        assert_eq!(begun(&mut queue), [3]);
+    }
+
+    #[test]
+    fn a_later_seal_that_hangs_stops_no_other_and_the_round_ends_with_it() {
+        let mut queue = queue_of(&[(1, 1, false)]);
+        let plan = |queue: &mut SealQueue, table: u64| {
+            queue.push((key_of(table), FileId(table)), Seal::default());
+            begun(queue)
+        };
+        assert_eq!(plan(&mut queue, 2), [1, 2]);
+        queue.end(key_of(1));
+        assert_eq!(plan(&mut queue, 3), [3]);
+        queue.end(key_of(2));
+        assert_eq!(plan(&mut queue, 4), [0; 0]);
     }
 }

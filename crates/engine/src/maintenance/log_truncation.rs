@@ -162,8 +162,9 @@ impl LogTruncator {
     fn tables_being_sealed(&self) -> Result<BTreeSet<DatasetKey>, Error> {
         let mut tables = BTreeSet::new();
         for (dataset, file) in catalog::planned(self.cx.view())? {
-            let plan = catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)?;
-            if plan.is_some_and(|it| matches!(it.content, FileContent::Seal { .. })) {
+            let plan = catalog::file(self.cx.view(), dataset, file, LogIndex::MAX);
+            if plan.ok().flatten().is_some_and(|it| matches!(it.content, FileContent::Seal { .. }))
+            {
                 tables.insert(dataset);
             }
         }
