@@ -22,9 +22,9 @@ use crate::files::materializer::Materializer;
 use crate::store::bucket_registry::is_shared;
 
 /// Files that are made or read at one time: they wait for the disk and for members. What they compute, one thread does.
-pub(super) const AT_ONCE: usize = 8;
+pub const AT_ONCE: usize = 8;
 /// Bytes of the files that are made or read at one time, unless a single one is larger: they lie in memory.
-pub(super) const AT_ONCE_BYTES: u64 = 64 * 1024 * 1024;
+pub const AT_ONCE_BYTES: u64 = 64 * 1024 * 1024;
 
 /// A file that is attested and not known to be there.
 struct MissingFile {

@@ -17,5 +17,5 @@ pub(crate) mod missing;
 pub(crate) mod move_cleanup;
 pub(crate) mod pending_moves;
 pub(crate) mod quorum_wait;
-mod seal_queue;
+pub(crate) mod seal_queue;
 pub(crate) mod worker;

@@ -20,14 +20,24 @@ use crate::files::materializer::{Materializer, Planned};
 
 /// What decides when a seal may begin.
 #[derive(Debug, Clone, Copy, Default)]
-struct Seal {
+pub struct Seal {
     /// The size of its rows in the log.
     bytes: u64,
+    /// Whether a client waits for it.
     is_requested: bool,
 }
 
+impl Seal {
+    /// Describes a seal.
+    #[must_use]
+    pub fn new(bytes: u64, is_requested: bool) -> Self {
+        Self { bytes, is_requested }
+    }
+}
+
+/// The seals of one round of the file task.
 #[derive(Debug, Default)]
-struct SealQueue {
+pub struct SealQueue {
     /// Oldest first.
     waiting: BTreeMap<(FileId, DatasetKey), Seal>,
     running: BTreeMap<DatasetKey, (FileId, Seal)>,
@@ -39,7 +49,8 @@ struct SealQueue {
 }
 
 impl SealQueue {
-    fn new(seals: impl IntoIterator<Item = (FileKey, Seal)>) -> Self {
+    /// Returns a queue with the initial seals.
+    pub fn new(seals: impl IntoIterator<Item = (FileKey, Seal)>) -> Self {
         let mut queue = Self::default();
         for (key, seal) in seals {
             queue.initial.insert(key);
@@ -48,7 +59,8 @@ impl SealQueue {
         queue
     }
 
-    fn push(&mut self, (dataset, file): FileKey, seal: Seal) {
+    /// Adds a seal.
+    pub fn push(&mut self, (dataset, file): FileKey, seal: Seal) {
         if seal.is_requested {
             // It must wait for the earlier seals of its table.
             let earlier = self.waiting.iter_mut().filter(|((_, table), _)| *table == dataset);
@@ -58,7 +70,7 @@ impl SealQueue {
     }
 
     /// Takes the next seal that may begin now.
-    fn begin(&mut self) -> Option<FileKey> {
+    pub fn begin(&mut self) -> Option<FileKey> {
         if self.initial.is_empty() && self.beside_initial.is_empty() {
             return None;
         }
@@ -87,7 +99,8 @@ impl SealQueue {
         (is_first || (slots < AT_ONCE && bytes <= AT_ONCE_BYTES)).then_some(*key)
     }
 
-    fn end(&mut self, dataset: DatasetKey) -> Option<Seal> {
+    /// Removes and returns the running seal of a table.
+    pub fn end(&mut self, dataset: DatasetKey) -> Option<Seal> {
         let (file, seal) = self.running.remove(&dataset)?;
         self.initial.remove(&(dataset, file));
         self.beside_initial.remove(&(dataset, file));
@@ -157,85 +170,11 @@ impl Materializer {
         let deltas = catalog::deltas_in(view, dataset, first, last, planned_at)?;
         // A write that fills its table's buffer plans a seal too, but does not wait for it.
         let is_requested = last < planned_at && self.is_of_client(planned_at);
-        Ok(Some(Seal { bytes: deltas.iter().map(|(_, it)| it.bytes).sum(), is_requested }))
+        Ok(Some(Seal::new(deltas.iter().map(|(_, it)| it.bytes).sum(), is_requested)))
     }
 
     fn is_of_client(&self, index: LogIndex) -> bool {
         let envelope = self.cx.raft.log_entry(index).ok().and_then(|it| it.envelope().ok());
         envelope.is_some_and(|it| it.actor != Caller::system().actor)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use alluvium_types::{DatasetId, Incarnation};
-
-    use super::*;
-
-    fn key_of(table: u64) -> DatasetKey {
-        DatasetKey { id: DatasetId([0; 16]), incarnation: Incarnation(table) }
-    }
-
-    fn queue_of(seals: &[(u64, u64, bool)]) -> SealQueue {
-        SealQueue::new((1..).zip(seals).map(|(file, &(table, bytes, is_requested))| {
-            ((key_of(table), FileId(file)), Seal { bytes, is_requested })
-        }))
-    }
-
-    fn begun(queue: &mut SealQueue) -> Vec<u64> {
-        std::iter::from_fn(|| queue.begin()).map(|(_, file)| file.0).collect()
-    }
-
-    #[test]
-    fn tables_are_sealed_together_and_each_in_the_order_of_its_plans() {
-        let mut queue = queue_of(&[(9, 1, false), (9, 1, false), (3, 1, false), (9, 1, false)]);
-        assert_eq!(begun(&mut queue), [1, 3]);
-        queue.end(key_of(9));
-        assert_eq!(begun(&mut queue), [2]);
-    }
-
-    #[test]
-    fn a_requested_seal_and_the_earlier_ones_of_its_table_pass_the_backlog() {
-        let backlog = Vec::from_iter((1..=20).map(|table| (table, 1, false)));
-        let mut queue = queue_of(&backlog);
-        assert_eq!(begun(&mut queue).len(), AT_ONCE);
-        queue.push((key_of(20), FileId(21)), Seal { bytes: 1, is_requested: true });
-        assert_eq!(begun(&mut queue), [20]);
-        queue.end(key_of(20));
-        assert_eq!(begun(&mut queue), [21]);
-    }
-
-    #[test]
-    fn a_large_seal_runs_alone_and_later_ones_do_not_pass_it() {
-        let mut queue = queue_of(&[(1, 1, false), (2, AT_ONCE_BYTES, false), (3, 1, false)]);
-        for file in 1..=3 {
-            assert_eq!(begun(&mut queue), [file]);
-            queue.end(key_of(file));
-        }
-    }
-
-    #[test]
-    fn only_a_small_seal_of_the_other_kind_runs_beside_an_oversized_one() {
-        let oversized = AT_ONCE_BYTES + 1;
-        let mut queue = queue_of(&[(1, oversized, true), (2, 1, false), (3, oversized, false)]);
-        assert_eq!(begun(&mut queue), [1, 2]);
-        queue.end(key_of(2));
-        assert_eq!(begun(&mut queue), [0; 0]);
-        queue.end(key_of(1));
-        assert_eq!(begun(&mut queue), [3]);
-    }
-
-    #[test]
-    fn a_later_seal_that_hangs_stops_no_other_and_the_round_ends_with_it() {
-        let mut queue = queue_of(&[(1, 1, false)]);
-        let plan = |queue: &mut SealQueue, table: u64| {
-            queue.push((key_of(table), FileId(table)), Seal::default());
-            begun(queue)
-        };
-        assert_eq!(plan(&mut queue, 2), [1, 2]);
-        queue.end(key_of(1));
-        assert_eq!(plan(&mut queue, 3), [3]);
-        queue.end(key_of(2));
-        assert_eq!(plan(&mut queue, 4), [0; 0]);
     }
 }

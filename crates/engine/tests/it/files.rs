@@ -5,4 +5,5 @@ mod local_files;
 mod missing;
 mod pending_moves;
 mod quorum_wait;
+mod seal_queue;
 mod streaming;
