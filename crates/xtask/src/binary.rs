@@ -1,4 +1,4 @@
-//! The two builds: dev, for the demonstration and every test, and release.
+//! The builds: dev, for the demonstration and the tests; its optimized variant; and release.
 //!
 //! Cargo compiles a dependency once for each set of features, and the set depends on which packages
 //! a command selects. So every dev build selects the whole workspace, and every release build the
@@ -25,28 +25,67 @@ const CLIPPY: &str = "clippy-driver";
 /// What separates the flags in `CLIPPY_ARGS`.
 const CLIPPY_SEPARATOR: &str = "__CLIPPY_HACKERY__";
 
-/// Returns a Cargo command that works on the dev build.
-pub(crate) fn dev_cargo(args: &[&str]) -> Result<Command> {
-    checkouts::enter()?;
-    let mut command = child::cargo(args)?;
-    command.args(["--workspace", "--locked"]);
-    if has_clippy() {
-        // A lint stops neither the demonstration nor a test run: `lints::check` reports it.
-        let mut flags = vec!["--cap-lints=warn".to_owned()];
-        flags.extend(checkouts::remap_flags()?);
-        command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY);
-        command.env("CLIPPY_ARGS", flags.join(CLIPPY_SEPARATOR));
-    }
-    Ok(command)
+/// A build of the whole workspace, with debug assertions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Build {
+    /// The fastest to compile.
+    Dev,
+    /// For the long tests.
+    Optimized,
 }
 
-/// Returns a Cargo command that works on the packages that the tests of `extent` need.
-pub(crate) fn test_cargo(args: &[&str], extent: Extent) -> Result<Command> {
-    let mut command = dev_cargo(args)?;
-    if extent == Extent::Quick {
-        command.args(ONLY_WITH_ALL.iter().flat_map(|package| ["--exclude", package]));
+impl Build {
+    /// Returns the name of its directory in the target directory.
+    pub(crate) fn directory(self) -> &'static str {
+        match self {
+            Self::Dev => "debug",
+            Self::Optimized => "optimized",
+        }
     }
-    Ok(command)
+
+    /// Returns the path of a binary, as it was last built.
+    pub(crate) fn path(self, name: &str) -> Result<PathBuf> {
+        Ok(child::target_dir()?.join(self.directory()).join(name))
+    }
+
+    /// Returns a Cargo command that works on this build.
+    pub(crate) fn cargo(self, args: &[&str]) -> Result<Command> {
+        checkouts::enter()?;
+        let mut command = child::cargo(args)?;
+        command.args(["--workspace", "--locked"]);
+        if self == Self::Optimized {
+            let is_nextest = args.first() == Some(&"nextest");
+            command.args([if is_nextest { "--cargo-profile" } else { "--profile" }, "optimized"]);
+        }
+        if has_clippy() {
+            // A lint stops neither the demonstration nor a test run: `lints::check` reports it.
+            let mut flags = vec!["--cap-lints=warn".to_owned()];
+            flags.extend(checkouts::remap_flags()?);
+            command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY);
+            command.env("CLIPPY_ARGS", flags.join(CLIPPY_SEPARATOR));
+        }
+        Ok(command)
+    }
+
+    /// Returns a Cargo command that works on the packages that the tests of `extent` need.
+    pub(crate) fn test_cargo(self, args: &[&str], extent: Extent) -> Result<Command> {
+        let mut command = self.cargo(args)?;
+        if extent == Extent::Quick {
+            command.args(ONLY_WITH_ALL.iter().flat_map(|package| ["--exclude", package]));
+        }
+        Ok(command)
+    }
+
+    /// Builds one binary, and returns its path.
+    pub(crate) fn binary(self, name: &str) -> Result<PathBuf> {
+        child::run(&mut self.cargo(&["build", "--bin", name])?)?;
+        self.path(name)
+    }
+
+    /// Builds the binaries, tests and examples of `extent`.
+    pub(crate) fn with_tests(self, extent: Extent) -> Result<()> {
+        child::run(&mut self.test_cargo(&EVERY_TARGET, extent)?)
+    }
 }
 
 /// Returns a Cargo command that builds `packages` in release, without the flags of
@@ -63,18 +102,7 @@ fn optimized_cargo(profile: &str, packages: &[&str]) -> Result<Command> {
     Ok(command)
 }
 
-/// Builds one unoptimized binary, and returns its path.
-pub(crate) fn dev(name: &str) -> Result<PathBuf> {
-    child::run(&mut dev_cargo(&["build", "--bin", name])?)?;
-    Ok(child::target_dir()?.join("debug").join(name))
-}
-
-/// Builds the binaries, tests and examples of `extent`.
-pub(crate) fn dev_with_tests(extent: Extent) -> Result<()> {
-    child::run(&mut test_cargo(&EVERY_TARGET, extent)?)
-}
-
-/// Builds the optimized binary, and returns its path.
+/// Builds the release binary, and returns its path.
 pub(crate) fn release() -> Result<PathBuf> {
     child::run(release_cargo(&[CLI])?.arg("--locked"))?;
     Ok(child::target_dir()?.join("release/alluvium"))

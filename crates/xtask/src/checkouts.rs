@@ -59,7 +59,7 @@ fn switch(target: &Path, checkout: &str) -> std::io::Result<()> {
 /// Moves the build directories of our crates, and removes that of xtask.
 #[expect(clippy::disallowed_methods, reason = "a lost build costs only a rebuild")]
 fn move_builds(from: &Path, to: &Path) -> std::io::Result<()> {
-    for profile in ["debug", "release", "distribution"] {
+    for profile in ["debug", "optimized", "release", "distribution"] {
         let [from, to] = [from, to].map(|root| root.join(profile).join("build"));
         fs::create_dir_all(&from)?;
         fs::create_dir_all(&to)?;

@@ -8,10 +8,11 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 
+use crate::binary::Build;
 use crate::commands::{self, BENCH_PEERS};
 use crate::steps::Steps;
 use crate::{
-    binary, child, conda, console, deny, dist, jepsen, lints, node, plants, previous, python, setup,
+    child, conda, console, deny, dist, jepsen, lints, node, plants, previous, python, setup,
 };
 
 /// How much a run tests.
@@ -19,6 +20,16 @@ use crate::{
 pub(crate) enum Extent {
     Quick,
     All,
+}
+
+impl Extent {
+    /// Returns the build that `test` runs on.
+    pub(crate) fn build(self) -> Build {
+        match self {
+            Self::Quick => Build::Dev,
+            Self::All => Build::Optimized,
+        }
+    }
 }
 
 /// The lengths of the sweeps, unless the environment sets them: variable, quick, all.
@@ -52,19 +63,22 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
     if steps.run("install build tools", || setup::before_build(extent)).is_none() {
         return steps.conclude("test");
     }
-    // Downloads, and the checks that use one core, fill the gaps of the build.
+    // Downloads, the checks that use one core and the releases fill the gaps of the build.
     let (python, built) = steps.concurrently(
         |steps| {
             let python = steps.run("install test tools", || setup::test_tools(extent))?;
             static_checks(steps);
             steps.run("Python lints", || python::lint(&python));
             steps.run("console lints and build", console::check);
+            if is_all && args.is_empty() {
+                steps.run("build the releases", previous::released);
+            }
             Some(python)
         },
         |steps| build(steps, extent),
     );
     let (Some(python), Some(())) = (python, built) else { return steps.conclude("test") };
-    let tests = || child::run(&mut nextest(extent, &python, &args)?);
+    let tests = || child::run(&mut nextest(extent.build(), extent, &python, &args)?);
     if !is_all {
         steps.run("tests", tests);
     }
@@ -91,11 +105,13 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
     steps.conclude("test")
 }
 
-/// Runs nextest alone on the build of `test`, with the long tests included. Arguments go to
-/// nextest.
+/// Runs nextest alone, with the long tests included, on the build of `test`, or with `--optimized`
+/// on that of `test --all`. Other arguments go to nextest.
 pub(crate) fn only_tests(args: &[String]) -> Result<()> {
+    let (is_optimized, args) = commands::take_flag(args, "--optimized");
+    let build = if is_optimized { Build::Optimized } else { Build::Dev };
     let python = setup::test_tools(Extent::All)?;
-    child::run(&mut nextest(Extent::All, &python, args)?)
+    child::run(&mut nextest(build, Extent::All, &python, &args)?)
 }
 
 /// The gate before a commit. Changes nothing.
@@ -116,18 +132,20 @@ fn static_checks(steps: &mut Steps) {
 }
 
 fn long_checks(steps: &mut Steps, python: &Path) {
-    steps.run("simulated transport", || commands::run_sim_transport(&["--kept", "--iterations=6"]));
-    steps.run("injected bugs: tests", plants::prove);
+    let build = Extent::All.build();
+    let seeds = ["--kept", "--iterations=6"];
+    steps.run("simulated transport", || commands::run_sim_transport(build, &seeds));
+    steps.run("injected bugs: tests", || plants::prove(build));
     steps.run("cargo-deny", || deny::run(&[]));
-    steps.run("packages", dist::check);
-    steps.run("deployment files", || deployment_files(python));
+    steps.run("packages", || dist::check(build));
+    steps.run("deployment files", || deployment_files(build, python));
     steps.run("release workflow", dist::check_workflow);
     steps.run("benchmark peers", bench_peers);
 }
 
 /// Builds the tests and reports lints; returns `None` if the build failed.
 fn build(steps: &mut Steps, extent: Extent) -> Option<()> {
-    steps.run("build, with clippy", || binary::dev_with_tests(extent))?;
+    steps.run("build, with clippy", || extent.build().with_tests(extent))?;
     steps.run("lints", || lints::check(extent));
     Some(())
 }
@@ -139,15 +157,15 @@ fn bench_peers() -> Result<()> {
     })
 }
 
-fn nextest(extent: Extent, python: &Path, args: &[String]) -> Result<Command> {
+fn nextest(build: Build, extent: Extent, python: &Path, args: &[String]) -> Result<Command> {
     let profile = if extent == Extent::All { "all" } else { "ci" };
     let mut tests =
-        binary::test_cargo(&["nextest", "run", "--profile", profile, "--no-tests=fail"], extent)?;
+        build.test_cargo(&["nextest", "run", "--profile", profile, "--no-tests=fail"], extent)?;
     tests.args(args).env("ALLUVIUM_PYTHON", python).env(node::VARIABLE, node::program()?);
     if extent == Extent::All {
         tests.env(MINIO.variable, MINIO.install()?);
     }
-    if extent == Extent::All && selects_upgrade_tests(args)? {
+    if extent == Extent::All && selects_upgrade_tests(build, args)? {
         tests.env("ALLUVIUM_RELEASED_BINARIES", previous::released()?);
     }
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
@@ -165,11 +183,11 @@ fn nextest(extent: Extent, python: &Path, args: &[String]) -> Result<Command> {
 
 /// Returns whether nextest's arguments may select a test that needs the released binaries, which
 /// take long to build.
-fn selects_upgrade_tests(args: &[String]) -> Result<bool> {
+fn selects_upgrade_tests(build: Build, args: &[String]) -> Result<bool> {
     if args.is_empty() {
         return Ok(true);
     }
-    let mut list = binary::dev_cargo(&["nextest", "list", "--profile", "all"])?;
+    let mut list = build.cargo(&["nextest", "list", "--profile", "all"])?;
     list.args(
         args.iter().filter(|arg| !["--no-capture", "--no-fail-fast"].contains(&arg.as_str())),
     );
@@ -183,16 +201,16 @@ fn selects_upgrade_tests(args: &[String]) -> Result<bool> {
     Ok(child::output(&mut list).map_or(true, |tests| marks.iter().any(|it| tests.contains(it))))
 }
 
-fn deployment_files(python: &Path) -> Result<()> {
+fn deployment_files(build: Build, python: &Path) -> Result<()> {
     let mut check = Command::new(python);
     check.current_dir(child::root()?).arg("tests/deploy/check.py");
-    child::run(check.arg(child::target_dir()?.join("debug/alluvium")))
+    child::run(check.arg(build.path("alluvium")?))
 }
 
 /// `--doc` would start rustdoc for every library, also for those that set `doctest = false`. Only
 /// the names of doc tests contain this filter.
 fn doc_tests(extent: Extent) -> Result<()> {
-    let mut tests = binary::test_cargo(&["test", "--quiet"], extent)?;
+    let mut tests = extent.build().test_cargo(&["test", "--quiet"], extent)?;
     let output = tests.args(["--", "(line"]).stderr(Stdio::inherit()).output()?;
     let printed = String::from_utf8_lossy(&output.stdout);
     ensure!(output.status.success(), "a doc test failed:\n{printed}");

@@ -1,5 +1,6 @@
 //! Commands that build something and run it.
 
+use crate::binary::Build;
 use crate::checks::Extent;
 use crate::tidy::doc_hash;
 use crate::tree::Tree;
@@ -17,8 +18,11 @@ const CODEGEN: &str = "crates/proto/codegen/Cargo.toml";
 pub(crate) fn demo(args: &[String]) -> Result<()> {
     let (is_release, args) = take_flag(args, "--release");
     setup::build_tools()?;
-    let mut command =
-        Command::new(if is_release { binary::release()? } else { binary::dev("alluvium")? });
+    let mut command = Command::new(if is_release {
+        binary::release()?
+    } else {
+        Build::Dev.binary("alluvium")?
+    });
     command.current_dir(child::root()?).arg("demo");
     if !args.iter().any(|arg| arg.starts_with("--data-dir")) {
         command.arg("--data-dir").arg(child::target_dir()?.join("demo"));
@@ -66,7 +70,8 @@ pub(crate) fn fix() -> Result<()> {
 /// Runs the fault tests at every point: a kill before and after each call that changes a file.
 pub(crate) fn fault(args: &[String]) -> Result<()> {
     let python = setup::test_tools(Extent::Quick)?;
-    let mut tests = binary::test_cargo(&["nextest", "run", "--profile", "fault"], Extent::Quick)?;
+    let mut tests =
+        Build::Dev.test_cargo(&["nextest", "run", "--profile", "fault"], Extent::Quick)?;
     tests.args(args);
     child::run(tests.env("ALLUVIUM_PYTHON", python).env("ALLUVIUM_FAULT_POINTS", "all"))
 }
@@ -83,13 +88,13 @@ pub(crate) fn sim(args: &[String]) -> Result<()> {
 /// Runs clusters that speak gRPC on a simulated network, with debug assertions.
 pub(crate) fn sim_transport(args: &[String]) -> Result<()> {
     setup::build_tools()?;
-    binary::dev(TRANSPORT)?;
-    run_sim_transport(args)
+    Build::Dev.binary(TRANSPORT)?;
+    run_sim_transport(Build::Dev, args)
 }
 
 /// Runs the simulated transport as it was last built.
-pub(crate) fn run_sim_transport(args: &[impl AsRef<std::ffi::OsStr>]) -> Result<()> {
-    child::run(Command::new(child::target_dir()?.join("debug").join(TRANSPORT)).args(args))
+pub(crate) fn run_sim_transport(build: Build, args: &[impl AsRef<std::ffi::OsStr>]) -> Result<()> {
+    child::run(Command::new(build.path(TRANSPORT)?).args(args))
 }
 
 /// Runs the load under which openraft's issue 2116 lost a quorum, for minutes.
@@ -103,7 +108,8 @@ pub(crate) fn load(args: &[String]) -> Result<()> {
     };
     let python = setup::test_tools(Extent::Quick)?;
     // The tests' own build: its assertions are those under which openraft panicked.
-    let mut tests = binary::test_cargo(&["nextest", "run", "--profile", "load"], Extent::Quick)?;
+    let mut tests =
+        Build::Dev.test_cargo(&["nextest", "run", "--profile", "load"], Extent::Quick)?;
     tests.arg("--no-capture").env("ALLUVIUM_PYTHON", python);
     child::run(tests.env("ALLUVIUM_LOAD_SECONDS", (minutes * 60).to_string()))
 }

@@ -10,8 +10,9 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
+use crate::binary::Build;
 use crate::checks::Extent;
-use crate::{binary, child, commands, conda, node, setup};
+use crate::{child, commands, conda, node, setup};
 
 const DIRECTORY: &str = "crates/server/console";
 /// What the result of the checks depends on.
@@ -39,8 +40,7 @@ pub(crate) fn run(args: &[String]) -> Result<()> {
     if !is_test {
         return Ok(());
     }
-    binary::dev("alluvium")?;
-    child::run(playwright(Extent::All)?.args(args))
+    child::run(playwright(&Build::Dev.binary("alluvium")?, Extent::All)?.args(args))
 }
 
 /// Checks the console, unless its files and the protobuf files are as when it last passed in this
@@ -90,15 +90,15 @@ fn lint_and_build() -> Result<()> {
     Ok(())
 }
 
-/// Runs the browser tests against the dev binary, as it was last built.
+/// Runs the browser tests against the binary of `extent`, as it was last built.
 pub(crate) fn test(extent: Extent) -> Result<()> {
-    child::run(&mut playwright(extent)?)
+    child::run(&mut playwright(&extent.build().path("alluvium")?, extent)?)
 }
 
-fn playwright(extent: Extent) -> Result<Command> {
+fn playwright(binary: &Path, extent: Extent) -> Result<Command> {
     let mut command = npm()?;
     command.args(["test", "--"]);
-    command.env("ALLUVIUM_TEST_BINARY", child::target_dir()?.join("debug/alluvium"));
+    command.env("ALLUVIUM_TEST_BINARY", binary);
     match extent {
         Extent::Quick => command.arg("--grep=@quick"),
         Extent::All => command.env(GRPCURL.variable, GRPCURL.install()?),

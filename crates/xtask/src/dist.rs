@@ -67,11 +67,11 @@ fn check_commit(binary: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Packages the dev binary, and runs the demonstration or an example from each package.
-pub(crate) fn check() -> Result<()> {
+/// Packages the binary of the tests, and runs the demonstration or an example from each package.
+pub(crate) fn check(build: binary::Build) -> Result<()> {
     setup::dist_tools()?;
     let out = child::target_dir()?.join("dist-check");
-    let packages = package(&binary::dev("alluvium")?, None, &out)?;
+    let packages = package(&build.binary("alluvium")?, None, &out)?;
     child::run(Command::new("tar").arg("-xf").arg(&packages.tarball).arg("-C").arg(&out))?;
     child::run(Command::new("dpkg-deb").arg("--extract").arg(&packages.deb).arg(out.join("root")))?;
     for installed in [out.join(tarball_name()).join("alluvium"), out.join("root/usr/bin/alluvium")]

@@ -9,7 +9,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::binary::{CLI, release_cargo};
+use crate::binary::{Build, CLI, release_cargo};
 use crate::checks::Extent;
 use crate::{child, previous, setup, ui};
 
@@ -134,16 +134,16 @@ fn previous_revision(args: &[String]) -> Result<(Option<String>, Vec<String>)> {
 
 /// Runs a short history on the build of the tests.
 pub(crate) fn short_run(extent: Extent) -> Result<()> {
-    let mut short = harness("debug", Some(&keep("debug", "alluvium-debug")?))?;
+    let mut short = harness_of_tests(extent.build())?;
     short.args(if extent == Extent::All { SHORT.as_slice() } else { &QUICK });
     judge(short.arg("--out").arg(child::target_dir()?.join("jepsen/short")))
 }
 
 /// Injects each of some half-broken faults once, on the build of the tests.
 pub(crate) fn half_broken_runs() -> Result<()> {
-    let (program, out) = (keep("debug", "alluvium-debug")?, child::target_dir()?.join("jepsen"));
+    let out = child::target_dir()?.join("jepsen");
     let runs = HALF_BROKEN.map(|(name, args)| {
-        let mut run = harness("debug", Some(&program))?;
+        let mut run = harness_of_tests(Extent::All.build())?;
         judge(run.args(args).args(LIGHT_ROUND).arg("--out").arg(out.join(name)))
     });
     runs.into_iter().collect()
@@ -151,10 +151,9 @@ pub(crate) fn half_broken_runs() -> Result<()> {
 
 /// Shows, on the build of the tests, that the simulator and this harness find injected bugs.
 pub(crate) fn prove() -> Result<()> {
-    let target = child::target_dir()?;
-    let simulated =
-        child::run(Command::new(target.join("debug").join(SIMULATOR)).args(SIMULATED_PROOF));
-    let mut proof = harness("debug", Some(&keep("debug", "alluvium-debug")?))?;
+    let (target, build) = (child::target_dir()?, Extent::All.build());
+    let simulated = child::run(Command::new(build.path(SIMULATOR)?).args(SIMULATED_PROOF));
+    let mut proof = harness_of_tests(build)?;
     simulated.and(judge(proof.args(SHORT_PROOF).arg("--out").arg(target.join("jepsen/proof"))))
 }
 
@@ -183,6 +182,11 @@ pub(crate) fn kept(name: &str) -> Result<PathBuf> {
     let dir = child::target_dir()?.join("jepsen");
     std::fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
     Ok(dir.join(name))
+}
+
+fn harness_of_tests(build: Build) -> Result<Command> {
+    let profile = build.directory();
+    harness(profile, Some(&keep(profile, &format!("alluvium-{profile}"))?))
 }
 
 fn harness(profile: &str, program: Option<&Path>) -> Result<Command> {

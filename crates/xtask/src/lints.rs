@@ -9,9 +9,8 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::binary::{self, EVERY_TARGET};
+use crate::binary::{self, Build, EVERY_TARGET};
 use crate::checks::Extent;
-use crate::child;
 
 /// Set when xtask is Cargo's compiler wrapper: name prefixes of the packages that are only linted.
 pub(crate) const LINT_ONLY: &str = "ALLUVIUM_LINT_ONLY";
@@ -21,7 +20,7 @@ const FUZZ_FEATURES: &str = "--features=alluvium-fuzz/targets,alluvium-fuzz-heav
 /// The libraries that only the simulated transport uses.
 const TURMOIL: &str = "alluvium-turmoil-";
 
-/// Fails if rustc or clippy warns. The dev build of `extent` must be up to date; Cargo repeats its
+/// Fails if rustc or clippy warns. The build of `extent` must be up to date; Cargo repeats its
 /// warnings.
 pub(crate) fn check(extent: Extent) -> Result<()> {
     ensure!(binary::has_clippy(), "clippy is not installed: run `rustup component add clippy`");
@@ -29,8 +28,8 @@ pub(crate) fn check(extent: Extent) -> Result<()> {
     if extent == Extent::Quick {
         packages.extend(binary::ONLY_WITH_ALL.into_iter().chain([TURMOIL]));
     }
-    let mut build = binary::dev_cargo(&EVERY_TARGET)?;
-    build.env("RUSTC_WRAPPER", child::target_dir()?.join("debug/alluvium-xtask"));
+    let mut build = extent.build().cargo(&EVERY_TARGET)?;
+    build.env("RUSTC_WRAPPER", Build::Dev.path("alluvium-xtask")?);
     build.env(LINT_ONLY, packages.join(","));
     run(build.args([FUZZ_FEATURES, "--keep-going"]))
 }
@@ -100,7 +99,7 @@ fn for_check(word: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{PathBuf, binary, for_check, outputs, run};
+    use super::{Build, PathBuf, for_check, outputs, run};
 
     #[test]
     fn a_build_becomes_a_check_whose_outputs_are_known() {
@@ -129,7 +128,7 @@ mod tests {
             std::fs::write(directory.join(name), text).expect("a file");
         }
         let build = || {
-            let mut build = binary::dev_cargo(&["build"]).expect("a command");
+            let mut build = Build::Dev.cargo(&["build"]).expect("a command");
             build.current_dir(&directory).env("CARGO_TARGET_DIR", directory.join("target"));
             build
         };

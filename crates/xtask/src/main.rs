@@ -40,8 +40,9 @@ usage: cargo xtask <command>
 
   demo [--release] [-- args]  build `alluvium` and run the demonstration
   test [--all] [-- args]      install the test tools, then run all checks and tests;
-                              --all adds the long tests and cargo-deny
-  nextest [args]              run selected tests, long ones included, without the checks
+                              --all adds the long tests and cargo-deny, on an optimized build
+  nextest [--optimized] [args]
+                              run selected tests, long ones included, without the checks
   verify                      pre-commit checks: format, tidy, bans, clippy, core tests, doc links
   tidy                        check the repository's own rules
   deny [args]                 run cargo-deny (default: bans, licenses, sources)
@@ -94,7 +95,7 @@ fn main() -> ExitCode {
         "load" => commands::load(rest),
         "sim-transport" => commands::sim_transport(rest),
         "sim" => commands::sim(rest),
-        "plants" => plants::prove(),
+        "plants" => plants::prove(binary::Build::Dev),
         "codegen" => commands::codegen(rest),
         "console" => console::run(rest),
         "stats" => commands::stats(),

@@ -3,7 +3,8 @@
 
 use anyhow::{Context as _, Result};
 
-use crate::{binary, child, ui};
+use crate::binary::Build;
+use crate::{child, ui};
 
 /// The number in the catalogue of `docs/internals/testing.md`, the plant, and the test.
 const PLANTS: [(u8, &str, &str); 4] = [
@@ -21,11 +22,11 @@ const PLANTS: [(u8, &str, &str); 4] = [
 const TEST_FAILED: i32 = 100;
 
 /// Enables each bug in turn, and reports how long its test took to fail.
-pub(crate) fn prove() -> Result<()> {
+pub(crate) fn prove(build: Build) -> Result<()> {
     let tests = ["nextest", "run", "--profile", "all"];
-    child::run(binary::dev_cargo(&tests)?.arg("--no-run"))?;
+    child::run(build.cargo(&tests)?.arg("--no-run"))?;
     for (number, plant, test) in PLANTS {
-        let mut command = binary::dev_cargo(&tests)?;
+        let mut command = build.cargo(&tests)?;
         command.args([
             "--color",
             "never",

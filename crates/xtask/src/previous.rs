@@ -8,7 +8,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::binary::{self, CLI, release_cargo};
+use crate::binary::{Build, CLI, release_cargo};
 use crate::child;
 use crate::jepsen::{keep, kept};
 
@@ -102,12 +102,12 @@ fn build_release(tree: &Worktree, commit: &str, targets: &[&str]) -> Result<()> 
     // Cargo starts in our checkout, and so reads our configuration.
     let mut build = child::cargo(&["build", "--locked", "--workspace", "--bin=alluvium"])?;
     build.arg("--manifest-path").arg(tree.path.join("Cargo.toml")).env("CARGO_INCREMENTAL", "0");
-    let built = child::run(build.args(targets)).and_then(|()| {
-        let binary = child::target_dir()?.join("debug/alluvium");
-        fs::rename(binary, kept_binary(commit)?).context("keep the binary")
-    });
-    // Also after a failure, which may have left the released binary in the place of ours.
-    binary::dev("alluvium")?;
+    let (binary, kept) = (Build::Dev.path("alluvium")?, kept_binary(commit)?);
+    let built = child::run(build.args(targets))
+        .and_then(|()| fs::rename(&binary, kept).context("keep the binary"));
+    // A failure may have left the released binary in the place of ours. The next dev build
+    // restores ours.
+    drop(fs::remove_file(binary));
     built
 }
 
