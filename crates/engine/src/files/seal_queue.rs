@@ -71,10 +71,12 @@ impl SealQueue {
 
     /// Takes the next seal that may begin now.
     pub fn begin(&mut self) -> Option<FileKey> {
-        if self.initial.is_empty() && self.beside_initial.is_empty() {
+        let is_open = !self.initial.is_empty() || !self.beside_initial.is_empty();
+        // A client does not wait for the last automatic seals of a round, which may hang.
+        if !is_open && self.running.values().all(|(_, seal)| seal.is_requested) {
             return None;
         }
-        let (file, dataset) = self.next(true).or_else(|| self.next(false))?;
+        let (file, dataset) = self.next(true).or_else(|| self.next(false).filter(|_| is_open))?;
         let seal = self.waiting.remove(&(file, dataset))?;
         self.running.insert(dataset, (file, seal));
         if !self.initial.is_empty() {
@@ -91,8 +93,8 @@ impl SealQueue {
         let (key, seal) =
             waiting.find(|((_, table), seal)| busy.insert(table) && is_of_kind(seal))?;
         let running = || self.running.values().map(|(_, seal)| seal);
-        let slots = running().filter(|it| is_of_kind(it)).count();
-        let bytes = running().map(|it| it.bytes).fold(seal.bytes, u64::saturating_add);
+        let sizes = || running().filter(|it| is_of_kind(it)).map(|it| it.bytes);
+        let (slots, bytes) = (sizes().count(), sizes().fold(seal.bytes, u64::saturating_add));
         // Neither kind starves the other, but two oversized seals never run together.
         let is_oversized = |seal: &Seal| AT_ONCE_BYTES < seal.bytes;
         let is_first = slots == 0 && !(is_oversized(seal) && running().any(is_oversized));

@@ -46,7 +46,7 @@ fn a_large_seal_runs_alone_and_later_ones_do_not_pass_it() {
 }
 
 #[test]
-fn only_a_small_seal_of_the_other_kind_runs_beside_an_oversized_one() {
+fn only_small_seals_of_the_other_kind_run_beside_an_oversized_one() {
     let oversized = AT_ONCE_BYTES + 1;
     let mut queue = queue_of(&[(1, oversized, true), (2, 1, false), (3, oversized, false)]);
     assert_eq!(begun(&mut queue), [1, 2]);
@@ -54,6 +54,14 @@ fn only_a_small_seal_of_the_other_kind_runs_beside_an_oversized_one() {
     assert_eq!(begun(&mut queue), [0; 0]);
     queue.end(key_of(1));
     assert_eq!(begun(&mut queue), [3]);
+}
+
+#[test]
+fn an_oversized_automatic_seal_leaves_the_requested_ones_their_slots() {
+    let mut queue = queue_of(&[(1, AT_ONCE_BYTES + 1, false), (2, 1, true), (3, 1, true)]);
+    assert_eq!(begun(&mut queue), [2, 3, 1]);
+    queue.push((key_of(4), FileId(4)), Seal::new(1, true));
+    assert_eq!(begun(&mut queue), [4]);
 }
 
 #[test]
@@ -68,4 +76,11 @@ fn a_later_seal_that_hangs_stops_no_other_and_the_round_ends_with_it() {
     assert_eq!(plan(&mut queue, 3), [3]);
     queue.end(key_of(2));
     assert_eq!(plan(&mut queue, 4), [0; 0]);
+
+    // Requested seals begin beside the last automatic one, but do not prolong the round.
+    queue.push((key_of(5), FileId(5)), Seal::new(1, true));
+    assert_eq!(begun(&mut queue), [5]);
+    queue.end(key_of(3));
+    queue.push((key_of(6), FileId(6)), Seal::new(1, true));
+    assert_eq!(begun(&mut queue), [0; 0]);
 }
