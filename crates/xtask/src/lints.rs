@@ -9,7 +9,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::binary::{self, Build, EVERY_TARGET};
+use crate::binary::{self, EVERY_TARGET};
 use crate::checks::Extent;
 
 /// Set when xtask is Cargo's compiler wrapper: name prefixes of the packages that are only linted.
@@ -29,7 +29,7 @@ pub(crate) fn check(extent: Extent) -> Result<()> {
         packages.extend(binary::ONLY_WITH_ALL.into_iter().chain([TURMOIL]));
     }
     let mut build = extent.build().cargo(&EVERY_TARGET)?;
-    build.env("RUSTC_WRAPPER", Build::Dev.path("alluvium-xtask")?);
+    build.env("RUSTC_WRAPPER", extent.build().path("alluvium-xtask")?);
     build.env(LINT_ONLY, packages.join(","));
     run(build.args([FUZZ_FEATURES, "--keep-going"]))
 }
@@ -99,7 +99,8 @@ fn for_check(word: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Build, PathBuf, for_check, outputs, run};
+    use super::{PathBuf, for_check, outputs, run};
+    use crate::binary::Build;
 
     #[test]
     fn a_build_becomes_a_check_whose_outputs_are_known() {

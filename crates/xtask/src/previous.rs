@@ -102,12 +102,13 @@ fn build_release(tree: &Worktree, commit: &str, targets: &[&str]) -> Result<()> 
     // Cargo starts in our checkout, and so reads our configuration.
     let mut build = child::cargo(&["build", "--locked", "--workspace", "--bin=alluvium"])?;
     build.arg("--manifest-path").arg(tree.path.join("Cargo.toml")).env("CARGO_INCREMENTAL", "0");
+    // The released binary takes the place of ours, if we have one.
     let (binary, kept) = (Build::Dev.path("alluvium")?, kept_binary(commit)?);
+    let ours = binary.with_extension("current");
+    drop(fs::rename(&binary, &ours));
     let built = child::run(build.args(targets))
         .and_then(|()| fs::rename(&binary, kept).context("keep the binary"));
-    // A failure may have left the released binary in the place of ours. The next dev build
-    // restores ours.
-    drop(fs::remove_file(binary));
+    drop(fs::rename(ours, &binary).or_else(|_| fs::remove_file(&binary)));
     built
 }
 
