@@ -250,6 +250,35 @@ def test_clocks_that_are_reset_together_cost_no_history(serve, clock):
     assert nodes[0].rows(f"SELECT id FROM t AS OF TIMESTAMP '{then}'") == [(1,)]
 
 
+def test_members_that_join_after_a_reset_rewind_nothing(serve, clock):
+    first = serve(peer=True, prefix=clock.prefix)
+    first.sql("CREATE TABLE t (id int)", "INSERT INTO t VALUES (1)")
+    then = now()
+    first.sql("DELETE FROM t")
+    clock.set(-40 * DAY)
+    others = [serve(peer=True, first=first, prefix=clock.prefix) for _ in range(2)]
+    first.await_voters()
+    wait_for(lambda: len(skewed(first)), 3)
+    first.kill()
+    wait_for(lambda: others[0].attempt("sql", "DELETE FROM t").returncode, 0)
+    # A leader considers a rewind each second.
+    time.sleep(3)
+    clock.set(0)
+    wait_for(lambda: skewed(others[0]), set())
+    assert "rewind" not in str(others[0].cli("log", "tail", "-n", "100"))
+    assert others[0].rows(f"SELECT id FROM t AS OF TIMESTAMP '{then}'") == [(1,)]
+
+
+def test_a_founder_that_is_ahead_is_outvoted_and_its_time_rewound(serve, clock):
+    clock.set(40 * DAY)
+    first = serve(peer=True, prefix=clock.prefix)
+    first.sql("CREATE TABLE t (id int)")
+    others = [serve(peer=True, first=first) for _ in range(2)]
+    first.await_voters()
+    wait_for(lambda: "rewind" in str(others[0].cli("log", "tail", "-n", "100")))
+    wait_for(lambda: skewed(others[0]), {"node 1"})
+
+
 def test_a_member_that_is_behind_dates_no_row_wrongly_while_another_is_down(serve, clock):
     first = serve(peer=True)
     wrong, down = serve(peer=True, first=first, prefix=clock.prefix), serve(peer=True, first=first)

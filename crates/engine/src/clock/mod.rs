@@ -82,6 +82,8 @@ struct State {
     trust: Trust,
     /// Whether `trust` rests on more than the machine's clock in this run.
     has_basis: bool,
+    /// Whether `trust` has taken log time into account: at a restart, or on becoming a voter.
+    knows_log_time: bool,
     /// The monotonic time of the reading in `trust`.
     read_at_ns: u64,
     /// Whether the jump that is waiting was there at the start.
@@ -107,6 +109,7 @@ impl NodeClock {
                 comparison,
                 trust,
                 has_basis: last.is_some(),
+                knows_log_time: last.is_some(),
                 read_at_ns,
                 is_since_start,
             }),
@@ -210,18 +213,24 @@ impl NodeClock {
             difference(time_ms).is_some()
                 && readings().any(|it| it.abs_diff(time_ms) <= SKEW_MS_MAX)
         });
-        let all = readings().chain(votes.then_some(own_ms)).collect();
-        if let Some(agreed_ms) = majority::agreed(all, voters).or(continued_ms) {
+        let all = || readings().chain(votes.then_some(own_ms));
+        let is_before_log = |time_ms: u64| LOG_TIME_AHEAD_MS_MAX < log_ms.saturating_sub(time_ms);
+        if let Some(agreed_ms) = majority::agreed(all().collect(), voters).or(continued_ms) {
             let by_ms = difference(agreed_ms);
             let wall_ms = if by_ms.is_some() { agreed_ms } else { own_ms };
             state.comparison =
                 by_ms.map_or(Comparison::Agrees, |by_ms| Comparison::Outlier { by_ms });
             state.majority =
                 Some(Majority { agreed: Reading { wall_ms, at_ns }, has_agreed: by_ms.is_none() });
+            // A new voter has not seen log time move. Unless a clock that is ahead explains that
+            // time, it is trusted, as after a restart.
+            if votes && !state.knows_log_time && all().all(is_before_log) {
+                (state.trust, state.read_at_ns, state.has_basis) = (Trust::at(log_ms), at_ns, true);
+            }
+            state.knows_log_time |= votes;
             // Clocks can be reset together, and a rewind to their time could not be undone.
-            let has_gone_back = state.has_basis
-                && state.trust.is_after(wall_ms)
-                && LOG_TIME_AHEAD_MS_MAX < log_ms.saturating_sub(wall_ms);
+            let has_gone_back =
+                state.has_basis && state.trust.is_after(wall_ms) && is_before_log(wall_ms);
             if !has_gone_back {
                 (state.trust, state.read_at_ns, state.has_basis) =
                     (Trust::at(wall_ms), at_ns, true);
