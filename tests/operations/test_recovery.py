@@ -377,9 +377,11 @@ def test_an_older_backup_brings_no_erased_row_back(serve, tmp_path):
     node.cli("backup", "create", "b")
     # The erasure needs the lost file, and goes on once that is back.
     file.unlink()
-    node.cli("erase", "t", "--key=7", "--no-wait")
+    first = node.cli("erase", "t", "--key=7", "--no-wait")["id"]
     node.cli("file", "repair", "b")
     node.cli("erase", "t", "--key=8")
+    # That one may have passed the first, while it paused after its failure.
+    node.cli("erase", "status", str(first), "--wait")
     assert node.rows(TOTAL.format("t")) == [(18, 195)] and not file.exists()
     (rewritten,) = data_files(lake)
     rewritten.unlink()

@@ -268,9 +268,10 @@ async fn who_follows_a_leader_without_a_majority_is_not_ready_either() {
     three.close(2).await;
     three.close(1).await;
     let says = |node: &Node| node.unready().iter().any(|reason| reason.contains("majority"));
-    until("it says why", async || says(&learner)).await;
-    // It still hears of the leader, who can commit nothing.
-    assert_eq!(learner.status().await.expect("status").leader, Some(1));
+    // Between its quiet periods, the leader is still heard, although it can commit nothing.
+    let hears = async || learner.status().await.expect("status").leader == Some(1);
+    let says_while_it_hears = async || hears().await && says(&learner) && hears().await;
+    until("it says why", says_while_it_hears).await;
     three.open(1).await;
     until("it is ready again", async || learner.unready().is_empty()).await;
     learner.shutdown().await.expect("stops");
