@@ -74,10 +74,9 @@ fn refused_for(error: &Error) -> Option<&'static str> {
     Some(what)
 }
 
-/// The texts that nest relations, and take long to plan.
+/// The texts that nest relations.
 const RELATIONS: [&str; 4] = ["union", "except", "join", "with"];
 
-/// This one is among the default tests, whose unoptimized build has the largest frames.
 #[test]
 fn the_deepest_expression_that_is_accepted_is_answered_on_the_stack_of_a_task() {
     check_deepest(|name| !RELATIONS.contains(&name));
@@ -88,6 +87,7 @@ fn the_deepest_text_that_is_accepted_is_answered_on_the_stack_of_a_task() {
     check_deepest(|name| RELATIONS.contains(&name));
 }
 
+/// Its callers must be among the default tests, whose unoptimized build has the largest frames.
 fn check_deepest(is_selected: impl Fn(&str) -> bool) {
     for (name, text) in TEXTS.into_iter().filter(|(name, _)| is_selected(name)) {
         // The longest that the limits let through is found from above.
