@@ -9,6 +9,8 @@ import pytest
 from support import wait_for
 
 HOUR, DAY = 3600, 86400
+# A leader considers a rewind each second.
+REWIND_SECONDS = 3
 
 # Adds the seconds in a file to the wall clock. The file is mapped, so a test can change it.
 SHIM = r"""
@@ -79,6 +81,10 @@ def ids_after_ttl(node):
 
 def skewed(node):
     return {name for kind, name in node.alarms() if kind == "clock_skew"}
+
+
+def was_rewound(node):
+    return "rewind" in str(node.cli("log", "tail", "-n", "100"))
 
 
 def test_quick_a_single_node_that_starts_ahead_deletes_nothing_and_recovers(serve, clock):
@@ -246,7 +252,7 @@ def test_clocks_that_are_reset_together_cost_no_history(serve, clock):
     await_offset(nodes, -40 * DAY)
     clock.set(0)
     wait_for(nodes[0].alarms, set())
-    assert "rewind" not in str(nodes[0].cli("log", "tail", "-n", "100"))
+    assert not was_rewound(nodes[0])
     assert nodes[0].rows(f"SELECT id FROM t AS OF TIMESTAMP '{then}'") == [(1,)]
 
 
@@ -261,22 +267,73 @@ def test_members_that_join_after_a_reset_rewind_nothing(serve, clock):
     wait_for(lambda: len(skewed(first)), 3)
     first.kill()
     wait_for(lambda: others[0].attempt("sql", "DELETE FROM t").returncode, 0)
-    # A leader considers a rewind each second.
-    time.sleep(3)
+    time.sleep(REWIND_SECONDS)
     clock.set(0)
     wait_for(lambda: skewed(others[0]), set())
-    assert "rewind" not in str(others[0].cli("log", "tail", "-n", "100"))
+    assert not was_rewound(others[0])
     assert others[0].rows(f"SELECT id FROM t AS OF TIMESTAMP '{then}'") == [(1,)]
 
 
-def test_a_founder_that_is_ahead_is_outvoted_and_its_time_rewound(serve, clock):
+def test_a_member_that_was_down_during_a_reset_rewinds_nothing(serve, clock):
+    nodes = three_with(serve, clock)
+    nodes[0].sql("CREATE TABLE t (id int)")
+    nodes[2].kill()
+    clock.set(40 * DAY)
+    await_offset(nodes[:2], 40 * DAY)
+    nodes[0].sql("INSERT INTO t VALUES (1)")
+    clock.set(20 * DAY)
+    nodes[2].start()
+    assert nodes[2].rows("SELECT id FROM t") == [(1,)]
+    nodes[0].cli("cluster", "transfer-leader", "3")
+    time.sleep(REWIND_SECONDS)
+    assert not was_rewound(nodes[2])
+    wait_for(lambda: len(skewed(nodes[2])), 3)
+
+
+def test_a_member_that_is_behind_and_left_alone_rewinds_nothing(serve, clock):
+    first = serve(peer=True)
+    first.sql("CREATE TABLE t (id int)")
+    clock.set(-40 * DAY)
+    wrong = serve(peer=True, first=first, prefix=clock.prefix)
+    wait_for(lambda: "2 of 2 voters" in first.cli("status")["verdict"])
+    first.cli("cluster", "transfer-leader", "2")
+    wrong.cli("cluster", "remove", "1", "--yes")
+    time.sleep(REWIND_SECONDS)
+    assert not was_rewound(wrong)
+    wait_for(lambda: skewed(wrong), {"node 2"})
+
+
+def outvote_the_founder(serve, first, **options):
+    others = [serve(peer=True, first=first, **options) for _ in range(2)]
+    first.await_voters()
+    wait_for(lambda: others[0].cli("status")["leader"] in (2, 3))
+    time.sleep(REWIND_SECONDS)
+    assert not was_rewound(others[0])
+    wait_for(lambda: len(skewed(others[0])), 3)
+    return others[0]
+
+
+def test_a_majority_that_is_behind_the_founder_costs_no_history(serve, clock):
+    first = serve(peer=True)
+    first.sql("CREATE TABLE t (id int)", "INSERT INTO t VALUES (1)")
+    then = now()
+    first.sql("DELETE FROM t")
+    clock.set(-40 * DAY)
+    other = outvote_the_founder(serve, first, prefix=clock.prefix)
+    clock.set(0)
+    wait_for(lambda: skewed(other), set())
+    assert other.rows(f"SELECT id FROM t AS OF TIMESTAMP '{then}'") == [(1,)]
+
+
+def test_the_time_of_a_founder_that_is_ahead_is_rewound_by_a_confirmation(serve, clock):
     clock.set(40 * DAY)
     first = serve(peer=True, prefix=clock.prefix)
-    first.sql("CREATE TABLE t (id int)")
-    others = [serve(peer=True, first=first) for _ in range(2)]
-    first.await_voters()
-    wait_for(lambda: "rewind" in str(others[0].cli("log", "tail", "-n", "100")))
-    wait_for(lambda: skewed(others[0]), {"node 1"})
+    first.sql("CREATE TABLE t (id int)", "INSERT INTO t VALUES (1)")
+    other = outvote_the_founder(serve, first)
+    other.sql("ALTER SYSTEM CONFIRM CLOCK")
+    assert was_rewound(other)
+    assert other.rows(f"SELECT id FROM t AS OF TIMESTAMP '{now()}'") == [(1,)]
+    wait_for(lambda: skewed(other), {"node 1"})
 
 
 def test_a_member_that_is_behind_dates_no_row_wrongly_while_another_is_down(serve, clock):

@@ -80,10 +80,8 @@ struct State {
     majority: Option<Majority>,
     comparison: Comparison,
     trust: Trust,
-    /// Whether `trust` rests on more than the machine's clock in this run.
-    has_basis: bool,
-    /// Whether `trust` has taken log time into account: at a restart, or on becoming a voter.
-    knows_log_time: bool,
+    /// The latest time that this clock has shown while a jump was waiting.
+    jumped_ms: u64,
     /// The monotonic time of the reading in `trust`.
     read_at_ns: u64,
     /// Whether the jump that is waiting was there at the start.
@@ -108,8 +106,7 @@ impl NodeClock {
                 majority: None,
                 comparison,
                 trust,
-                has_basis: last.is_some(),
-                knows_log_time: last.is_some(),
+                jumped_ms: last.filter(|it| it.is_waiting()).map_or(0, |it| it.shown_ms),
                 read_at_ns,
                 is_since_start,
             }),
@@ -180,10 +177,13 @@ impl NodeClock {
         }
     }
 
-    /// Returns whether log time may be moved back to this clock without an operator.
+    /// Returns whether log time may be moved back to this clock without an operator: it is that of
+    /// the only voter, and has returned from a jump that was never trusted.
     pub(crate) fn may_rewind(&self) -> bool {
-        matches!(self.comparison(), Comparison::Agrees | Comparison::Alone)
-            && !matches!(self.doubt(), Some(Doubt::Behind { .. }))
+        let (state, wall_ms) = self.read();
+        state.comparison == Comparison::Alone
+            && wall_ms.saturating_add(SKEW_MS_MAX) < state.jumped_ms
+            && !state.trust.is_after(wall_ms)
     }
 
     pub(crate) fn may_stamp(&self) -> bool {
@@ -213,28 +213,18 @@ impl NodeClock {
             difference(time_ms).is_some()
                 && readings().any(|it| it.abs_diff(time_ms) <= SKEW_MS_MAX)
         });
-        let all = || readings().chain(votes.then_some(own_ms));
-        let is_before_log = |time_ms: u64| LOG_TIME_AHEAD_MS_MAX < log_ms.saturating_sub(time_ms);
-        if let Some(agreed_ms) = majority::agreed(all().collect(), voters).or(continued_ms) {
+        let all = readings().chain(votes.then_some(own_ms)).collect();
+        if let Some(agreed_ms) = majority::agreed(all, voters).or(continued_ms) {
             let by_ms = difference(agreed_ms);
             let wall_ms = if by_ms.is_some() { agreed_ms } else { own_ms };
             state.comparison =
                 by_ms.map_or(Comparison::Agrees, |by_ms| Comparison::Outlier { by_ms });
             state.majority =
                 Some(Majority { agreed: Reading { wall_ms, at_ns }, has_agreed: by_ms.is_none() });
-            // A new voter has not seen log time move. Unless a clock that is ahead explains that
-            // time, it is trusted, as after a restart.
-            if votes && !state.knows_log_time && all().all(is_before_log) {
-                (state.trust, state.read_at_ns, state.has_basis) = (Trust::at(log_ms), at_ns, true);
-            }
-            state.knows_log_time |= votes;
-            // Clocks can be reset together, and a rewind to their time could not be undone.
-            let has_gone_back =
-                state.has_basis && state.trust.is_after(wall_ms) && is_before_log(wall_ms);
-            if !has_gone_back {
-                (state.trust, state.read_at_ns, state.has_basis) =
-                    (Trust::at(wall_ms), at_ns, true);
-            }
+            // Clocks can be reset together, so a majority does not refute log time.
+            let is_before_log = LOG_TIME_AHEAD_MS_MAX < log_ms.saturating_sub(wall_ms);
+            let trusted_ms = if is_before_log { log_ms } else { wall_ms };
+            (state.trust, state.read_at_ns) = (Trust::at(trusted_ms), at_ns);
         } else if votes && voters == 1 {
             (state.comparison, state.majority) = (Comparison::Alone, None);
         } else {
@@ -273,6 +263,9 @@ impl NodeClock {
             state.majority.map_or_else(|| self.machine.wall_ms(), |it| self.corrected(it).1);
         let expected_ms = state.trust.shown_ms.saturating_add(elapsed_ms);
         state.trust = state.trust.next(wall_ms, elapsed_ms);
+        if state.trust.is_waiting() {
+            state.jumped_ms = state.jumped_ms.max(wall_ms);
+        }
         // The rest of a millisecond counts towards the next reading.
         state.read_at_ns += elapsed_ms * 1_000_000;
         state.is_since_start &=

@@ -1,5 +1,5 @@
-//! The task that compares this node's clock with those of the voters, rewinds log time that is
-//! ahead, and saves the trusted time for the next start (ADR 0105).
+//! The task that compares this node's clock with those of the voters, rewinds a single voter's log
+//! time that is ahead, and saves the trusted time for the next start (ADR 0105).
 
 use std::sync::Arc;
 use std::time::Duration;

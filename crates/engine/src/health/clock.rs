@@ -35,19 +35,11 @@ impl HealthChecker {
                 )
             }
             (_, Some(Doubt::Behind { by_ms })) if LOG_TIME_AHEAD_MS_MAX < by_ms => {
-                let by = roughly(by_ms / 1_000);
-                (
-                    format!("its clock has gone back {by}; set it, or confirm it if it is right"),
-                    confirm(),
-                )
+                (behind(by_ms), confirm())
             }
             _ => {
-                let ahead_ms = self.cx.log_time_ahead_ms().ok()?.filter(|_| self.cx.leads())?;
-                let by = roughly(ahead_ms / 1_000);
-                (
-                    format!("log time is {by} ahead of its clock, and was not rewound yet"),
-                    SHOW_TIME.to_owned(),
-                )
+                let by_ms = self.cx.log_time_ahead_ms().ok()?.filter(|_| self.cx.leads())?;
+                (behind(by_ms), confirm())
             }
         };
         Some(Alarm::new(AlarmKind::ClockSkew, self.node_object(), message, command))
@@ -79,6 +71,11 @@ impl HealthChecker {
         }
         Ok(!catalog::trash(view)?.is_empty())
     }
+}
+
+fn behind(by_ms: u64) -> String {
+    let by = roughly(by_ms / 1_000);
+    format!("its clock is {by} behind a recorded time; set it, or confirm it if it is right")
 }
 
 fn offset(by_ms: i64) -> String {
