@@ -296,6 +296,10 @@ def test_a_member_that_is_behind_and_left_alone_rewinds_nothing(serve, clock):
     clock.set(-40 * DAY)
     wrong = serve(peer=True, first=first, prefix=clock.prefix)
     wait_for(lambda: "2 of 2 voters" in first.cli("status")["verdict"])
+    # A jump of its own that does not explain log time.
+    clock.set(-39 * DAY)
+    time.sleep(2)
+    clock.set(-40 * DAY)
     first.cli("cluster", "transfer-leader", "2")
     wrong.cli("cluster", "remove", "1", "--yes")
     time.sleep(REWIND_SECONDS)
@@ -334,6 +338,18 @@ def test_the_time_of_a_founder_that_is_ahead_is_rewound_by_a_confirmation(serve,
     assert was_rewound(other)
     assert other.rows(f"SELECT id FROM t AS OF TIMESTAMP '{now()}'") == [(1,)]
     wait_for(lambda: skewed(other), {"node 1"})
+
+
+def test_a_founder_that_was_outvoted_deletes_nothing_by_its_log_time(serve, clock):
+    clock.set(40 * DAY)
+    first = serve(peer=True, prefix=clock.prefix)
+    first.sql("CREATE TABLE t (id int)")
+    create_events(outvote_the_founder(serve, first))
+    first.cli("cluster", "remove", "2", "3", "--yes")
+    assert ids_after_ttl(first) == [(1,)]
+    first.sql("ALTER TABLE events RESET TTL")
+    restart(first)
+    assert ids_after_ttl(first) == [(1,)]
 
 
 def test_a_member_that_is_behind_dates_no_row_wrongly_while_another_is_down(serve, clock):

@@ -17,6 +17,8 @@ use self::trust::Trust;
 
 /// Clocks agree if they differ by no more than this.
 pub(crate) const SKEW_MS_MAX: u64 = 5_000;
+/// How far a stamp may be ahead of the last saved reading of the clock that gave it.
+const STAMP_LEAD_MS_MAX: u64 = 3 * 60 * 1_000;
 
 /// A reading of a wall clock, with the monotonic time of this node at which it was taken.
 #[derive(Debug, Clone, Copy)]
@@ -80,7 +82,7 @@ struct State {
     majority: Option<Majority>,
     comparison: Comparison,
     trust: Trust,
-    /// The latest time that this clock has shown while a jump was waiting.
+    /// The latest time that this clock has shown while a jump was waiting, as the only voter's.
     jumped_ms: u64,
     /// The monotonic time of the reading in `trust`.
     read_at_ns: u64,
@@ -106,7 +108,7 @@ impl NodeClock {
                 majority: None,
                 comparison,
                 trust,
-                jumped_ms: last.filter(|it| it.is_waiting()).map_or(0, |it| it.shown_ms),
+                jumped_ms: last.map_or(0, Trust::jumped_ms),
                 read_at_ns,
                 is_since_start,
             }),
@@ -178,11 +180,12 @@ impl NodeClock {
     }
 
     /// Returns whether log time may be moved back to this clock without an operator: it is that of
-    /// the only voter, and has returned from a jump that was never trusted.
-    pub(crate) fn may_rewind(&self) -> bool {
+    /// the only voter, and has returned from a jump to that time which was never trusted.
+    pub(crate) fn may_rewind(&self, log_ms: u64) -> bool {
         let (state, wall_ms) = self.read();
         state.comparison == Comparison::Alone
             && wall_ms.saturating_add(SKEW_MS_MAX) < state.jumped_ms
+            && log_ms <= state.jumped_ms.saturating_add(STAMP_LEAD_MS_MAX)
             && !state.trust.is_after(wall_ms)
     }
 
@@ -196,19 +199,16 @@ impl NodeClock {
 
     /// Takes the readings of the other voters that have responded. `voters` counts all of them,
     /// and this node if it `votes`.
-    pub(crate) fn compare(
-        &self,
-        others: &[(u64, Reading)],
-        voters: usize,
-        votes: bool,
-        log_ms: u64,
-    ) {
+    pub(crate) fn compare(&self, others: &[(u64, Reading)], voters: usize, votes: bool) {
         let (at_ns, own_ms) = (self.machine.monotonic_ns(), self.machine.wall_ms());
         let difference = |other_ms: u64| {
             own_ms.checked_signed_diff(other_ms).filter(|it| SKEW_MS_MAX < it.unsigned_abs())
         };
         let readings = || others.iter().map(|(_, it)| it.at(at_ns));
         let mut state = self.state();
+        if usize::from(votes) < voters {
+            state.jumped_ms = 0;
+        }
         let continued_ms = state.majority.map(|last| last.agreed.at(at_ns)).filter(|&time_ms| {
             difference(time_ms).is_some()
                 && readings().any(|it| it.abs_diff(time_ms) <= SKEW_MS_MAX)
@@ -221,10 +221,7 @@ impl NodeClock {
                 by_ms.map_or(Comparison::Agrees, |by_ms| Comparison::Outlier { by_ms });
             state.majority =
                 Some(Majority { agreed: Reading { wall_ms, at_ns }, has_agreed: by_ms.is_none() });
-            // Clocks can be reset together, so a majority does not refute log time.
-            let is_before_log = LOG_TIME_AHEAD_MS_MAX < log_ms.saturating_sub(wall_ms);
-            let trusted_ms = if is_before_log { log_ms } else { wall_ms };
-            (state.trust, state.read_at_ns) = (Trust::at(trusted_ms), at_ns);
+            (state.trust, state.read_at_ns) = (Trust::at(wall_ms), at_ns);
         } else if votes && voters == 1 {
             (state.comparison, state.majority) = (Comparison::Alone, None);
         } else {
@@ -263,9 +260,7 @@ impl NodeClock {
             state.majority.map_or_else(|| self.machine.wall_ms(), |it| self.corrected(it).1);
         let expected_ms = state.trust.shown_ms.saturating_add(elapsed_ms);
         state.trust = state.trust.next(wall_ms, elapsed_ms);
-        if state.trust.is_waiting() {
-            state.jumped_ms = state.jumped_ms.max(wall_ms);
-        }
+        state.jumped_ms = state.jumped_ms.max(state.trust.jumped_ms());
         // The rest of a millisecond counts towards the next reading.
         state.read_at_ns += elapsed_ms * 1_000_000;
         state.is_since_start &=

@@ -32,6 +32,18 @@ impl Trust {
         0 < self.wait_ms
     }
 
+    /// Returns the time that a waiting jump has led to, or 0.
+    pub(super) fn jumped_ms(self) -> u64 {
+        if self.is_waiting() { self.shown_ms } else { 0 }
+    }
+
+    /// Returns what to save while log time is ahead. It is waiting, so that the next start does not
+    /// trust log time, and it keeps the jump that was `saved`.
+    pub(crate) fn disputing(self, saved: Self) -> Self {
+        let shown_ms = self.shown_ms.max(saved.jumped_ms());
+        Self { shown_ms, wait_ms: self.wait_ms.max(1), ..self }
+    }
+
     /// Returns whether a reading is before a time that is trusted.
     pub(super) fn is_after(self, wall_ms: u64) -> bool {
         wall_ms.saturating_add(SKEW_MS_MAX) < self.trusted_ms

@@ -11,7 +11,7 @@ use futures::future::join_all;
 
 use crate::api::Caller;
 use crate::clock::trust::Trust;
-use crate::clock::{NodeClock, Reading};
+use crate::clock::{Doubt, NodeClock, Reading};
 use crate::cluster::membership::Membership;
 use crate::config::Config;
 use crate::error::{Error, error_chain};
@@ -79,7 +79,7 @@ impl ClockCheck {
     /// Rewinds log time and saves the trusted time, as far as either is needed.
     pub(crate) async fn correct(&mut self) {
         let Membership { proposer, cx, .. } = self.membership.as_ref();
-        let is_allowed = || cx.leads() && cx.clock.may_rewind();
+        let is_allowed = |log_ms| cx.leads() && cx.clock.may_rewind(log_ms);
         let rewound = rewind(proposer, &is_allowed).await;
         if let Err(error) = rewound.and(self.save().await) {
             tracing::debug!(error = error_chain(&error), "could not correct or save the time");
@@ -107,9 +107,7 @@ impl ClockCheck {
         let responses = Vec::from_iter(join_all(polls).await.into_iter().flatten());
         let readings = responses.iter().filter_map(|(member, it)| Some((member.node, (*it)?)));
         let votes = voters.iter().any(|member| member.node == cx.node_id());
-        // Unreadable metadata stops the node elsewhere. Until then, nothing is rewound.
-        let log_ms = catalog::clock(cx.view()).unwrap_or(u64::MAX);
-        cx.clock.compare(&Vec::from_iter(readings), voters.len(), votes, log_ms);
+        cx.clock.compare(&Vec::from_iter(readings), voters.len(), votes);
         // A leader stamps again what a follower forwards.
         if voters.len() < 2 * (responses.len() + usize::from(votes))
             || responses.iter().any(|(member, _)| member.leads)
@@ -120,13 +118,16 @@ impl ClockCheck {
 
     async fn save(&mut self) -> Result<(), Error> {
         let cx = &self.membership.cx;
-        let trust = cx.clock.trust();
         let Some(last) = last_trust(self.saved, catalog::clock(cx.view())?) else { return Ok(()) };
+        let trust = match (cx.log_time_ahead_ms()?, cx.clock.doubt()) {
+            (None, _) => cx.clock.trust(),
+            (Some(_), Some(Doubt::Behind { .. })) => return Ok(()),
+            (Some(_), _) => cx.clock.trust().disputing(last),
+        };
         let is_outdated = last.is_waiting() != trust.is_waiting()
             || UNSAVED_MS_MAX < last.trusted_ms.abs_diff(trust.trusted_ms)
             || (trust.is_waiting() && UNSAVED_MS_MAX < last.shown_ms.abs_diff(trust.shown_ms));
-        // Otherwise the next start would trust log time that is still ahead.
-        if is_outdated && (trust.is_waiting() || cx.log_time_ahead_ms()?.is_none()) {
+        if is_outdated {
             let numbers = [trust.shown_ms, trust.trusted_ms, trust.candidate_ms, trust.wait_ms];
             let path = cx.dir.clock();
             blocking(move || state_file::write(&path, &numbers)).await?;
@@ -136,15 +137,15 @@ impl ClockCheck {
     }
 }
 
-/// Moves log time back to this node's clock, for as long as that `is_allowed`.
+/// Moves log time back to this node's clock, for as long as that `is_allowed` for the log time.
 pub(crate) async fn rewind(
     proposer: &Proposer,
-    is_allowed: &(dyn Fn() -> bool + Sync),
+    is_allowed: &(dyn Fn(u64) -> bool + Sync),
 ) -> Result<(), Error> {
     let cx = &proposer.cx;
     while cx.log_time_ahead_ms()?.is_some() {
         let (from_ms, to_ms) = (catalog::clock(cx.view())?, cx.clock.wall_ms());
-        if !is_allowed() || from_ms.saturating_sub(to_ms) <= LOG_TIME_AHEAD_MS_MAX {
+        if !is_allowed(from_ms) || from_ms.saturating_sub(to_ms) <= LOG_TIME_AHEAD_MS_MAX {
             break;
         }
         let right_until_ms = catalog::last_right_time(cx.view(), to_ms)?;

@@ -37,10 +37,7 @@ impl HealthChecker {
             (_, Some(Doubt::Behind { by_ms })) if LOG_TIME_AHEAD_MS_MAX < by_ms => {
                 (behind(by_ms), confirm())
             }
-            _ => {
-                let by_ms = self.cx.log_time_ahead_ms().ok()?.filter(|_| self.cx.leads())?;
-                (behind(by_ms), confirm())
-            }
+            _ => (behind(self.cx.log_time_ahead_ms().ok()??), confirm()),
         };
         Some(Alarm::new(AlarmKind::ClockSkew, self.node_object(), message, command))
     }

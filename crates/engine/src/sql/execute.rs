@@ -166,7 +166,7 @@ impl SqlExecutor {
             return Err(alluvium_query::Error::refused("55000", message.to_owned()).into());
         }
         self.cx.clock.confirm();
-        clock_check::rewind(&self.proposer.as_system(), &|| true).await?;
+        clock_check::rewind(&self.proposer.as_system(), &|_| true).await?;
         Ok(Written { index: self.cx.applied(), count: 1 })
     }
 
