@@ -130,6 +130,18 @@ def test_a_confirmed_clock_is_trusted_in_both_directions(serve, clock):
     assert skewed(node) == set()
 
 
+@pytest.mark.parametrize("seconds", [0, 40 * DAY])
+def test_a_clock_that_was_behind_returns_to_the_trusted_time_at_once(serve, clock, seconds):
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)")
+    clock.set(-HOUR)
+    wait_for(lambda: skewed(node), {"node 1"})
+    ((behind,),) = node.rows("SELECT extract(epoch FROM now())")
+    clock.set(seconds)
+    ((after,),) = node.rows("SELECT extract(epoch FROM now())")
+    assert [round((float(it) - time.time()) / 60) for it in (behind, after)] == [-60, 0]
+
+
 def test_short_runs_delete_by_the_time_of_an_earlier_run(serve, clock):
     node = serve(prefix=clock.prefix)
     create_events(node)
@@ -327,6 +339,21 @@ def test_a_majority_that_is_behind_the_founder_costs_no_history(serve, clock):
     clock.set(0)
     wait_for(lambda: skewed(other), set())
     assert other.rows(f"SELECT id FROM t AS OF TIMESTAMP '{then}'") == [(1,)]
+
+
+def test_the_last_member_of_a_cluster_that_went_back_twice_rewinds_nothing(serve, clock):
+    nodes = three_with(serve, clock)
+    nodes[0].cli("cluster", "transfer-leader", "1")
+    nodes[0].sql("CREATE TABLE t (id int)")
+    for seconds in (-90, -40 * DAY):
+        clock.set(seconds)
+        await_offset(nodes, seconds)
+        time.sleep(REWIND_SECONDS)
+    nodes[0].cli("cluster", "remove", "2", "3", "--yes")
+    restart(nodes[0])
+    time.sleep(REWIND_SECONDS)
+    assert not was_rewound(nodes[0])
+    assert skewed(nodes[0]) == {"node 1"}
 
 
 def test_the_time_of_a_founder_that_is_ahead_is_rewound_by_a_confirmation(serve, clock):

@@ -120,13 +120,13 @@ impl NodeClock {
     /// Returns the best estimate of the time, in milliseconds since the Unix epoch.
     pub(crate) fn wall_ms(&self) -> u64 {
         let majority = self.state().majority;
-        majority.map_or_else(|| self.steady.wall_ms(), |it| self.corrected(it).0)
+        majority.map_or_else(|| self.unconfirmed_ms(), |it| self.corrected(it).0)
     }
 
     /// Returns the time for a log entry, where one that is too early does no harm.
     pub(crate) fn stamp_ms(&self) -> u64 {
         let majority = self.state().majority;
-        majority.map_or_else(|| self.steady.wall_ms(), |it| self.corrected(it).1)
+        majority.map_or_else(|| self.unconfirmed_ms(), |it| self.corrected(it).1)
     }
 
     pub(crate) fn monotonic_ns(&self) -> u64 {
@@ -238,6 +238,13 @@ impl NodeClock {
         state.read_at_ns = self.machine.monotonic_ns();
         (state.trust, state.majority) = (Trust::at(self.machine.wall_ms()), None);
         self.steady.follow();
+    }
+
+    /// Returns the time without a majority. A jump ahead holds at once as far as it is trusted, as
+    /// when a clock that was behind is set.
+    fn unconfirmed_ms(&self) -> u64 {
+        let trusted_ms = self.state().trust.trusted_ms.min(self.machine.wall_ms());
+        self.steady.wall_ms().max(trusted_ms)
     }
 
     /// Returns the machine's time, unless it has left the last time of a majority. The second

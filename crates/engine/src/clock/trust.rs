@@ -32,9 +32,9 @@ impl Trust {
         0 < self.wait_ms
     }
 
-    /// Returns the time that a waiting jump has led to, or 0.
+    /// Returns the time that a waiting jump has led to, or 0. [`Self::disputing`] alone is no jump.
     pub(super) fn jumped_ms(self) -> u64 {
-        if self.is_waiting() { self.shown_ms } else { 0 }
+        if self.is_waiting() && self.trusted_ms < self.shown_ms { self.shown_ms } else { 0 }
     }
 
     /// Returns what to save while log time is ahead. It is waiting, so that the next start does not
