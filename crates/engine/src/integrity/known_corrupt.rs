@@ -17,7 +17,7 @@ use crate::runtime::blocking::blocking;
 
 const STORE_EVERY: Duration = Duration::from_secs(1);
 
-/// The list as it is on the disk; `None` until it was read.
+/// The list as it is on the disk; `None` until its alarms were raised.
 #[derive(Debug, Default)]
 pub(crate) struct KnownCorrupt(tokio::sync::Mutex<Option<BTreeSet<FileId>>>);
 
@@ -26,17 +26,23 @@ impl Integrity {
     /// long as it is awaited.
     pub(crate) async fn persist_findings(&self) {
         self.cx.lifecycle.until_caught_up().await;
-        let path = self.cx.dir.corrupt_files();
-        let text = blocking(move || std::fs::read_to_string(path)).await.unwrap_or_default();
-        let files = BTreeSet::from_iter(text.lines().filter_map(|it| it.parse().ok()).map(FileId));
+        let mut stored = self.known_corrupt.0.lock().await;
+        let files = self.read_list().await;
         if let Err(error) = self.report_again(&files) {
             return tracing::warn!(error = error_chain(&error), "could not look up corrupt files");
         }
-        *self.known_corrupt.0.lock().await = Some(files);
+        *stored = Some(files);
+        drop(stored);
         loop {
             tokio::time::sleep(STORE_EVERY).await;
             self.store_findings().await;
         }
+    }
+
+    async fn read_list(&self) -> BTreeSet<FileId> {
+        let path = self.cx.dir.corrupt_files();
+        let text = blocking(move || std::fs::read_to_string(path)).await.unwrap_or_default();
+        text.lines().filter_map(|it| it.parse().ok()).map(FileId).collect()
     }
 
     fn report_again(&self, files: &BTreeSet<FileId>) -> Result<(), Error> {
@@ -55,9 +61,14 @@ impl Integrity {
     /// Writes the list if it has changed. After a failure, the next call tries again.
     pub(super) async fn store_findings(&self) {
         let mut stored = self.known_corrupt.0.lock().await;
-        let files = BTreeSet::from_iter(self.findings.list().iter().filter_map(|it| it.0.file()));
-        if stored.as_ref().is_none_or(|stored| *stored == files) {
+        let found = self.findings.list();
+        let mut files = BTreeSet::from_iter(found.iter().filter_map(|it| it.0.file()));
+        if stored.as_ref().map_or(files.is_empty(), |stored| *stored == files) {
             return;
+        }
+        if stored.is_none() {
+            // Those of the last run are not among the findings yet.
+            files.append(&mut self.read_list().await);
         }
         let text = String::from_iter(files.iter().map(|file| format!("{}\n", file.0)));
         let path = self.cx.dir.corrupt_files();
@@ -66,7 +77,7 @@ impl Integrity {
             false => durable::write(&path, text.as_bytes()),
         };
         match blocking(write).await {
-            Ok(()) => *stored = Some(files),
+            Ok(()) => *stored = stored.is_some().then_some(files),
             Err(error) => tracing::debug!(%error, "could not store the list of corrupt files"),
         }
     }

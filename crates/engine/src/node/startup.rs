@@ -173,7 +173,7 @@ impl Node {
         let (health, lifecycle) = (own.health_checker(), replica.cx.lifecycle.clone());
         let (request_log, exporter) =
             (Arc::clone(&self.parts.request_log), Arc::clone(&integrity.exporter));
-        let [watcher, checker, lance_checker] = [(); 3].map(|()| Arc::clone(integrity));
+        let [watcher, keeper, checker, lance_checker] = [(); 4].map(|()| Arc::clone(integrity));
         let lance = Arc::clone(&integrity.lance);
         let (prober, shared) = (health.clone(), Arc::clone(&self.parts.effects));
         let proposer = replica.proposer.clone();
@@ -192,6 +192,7 @@ impl Node {
             replica.until_stopped("probes", async move { prober.probe().await }),
             replica.until_stopped("leases", async move { shared.leases.run(&proposer).await }),
             Task::new("corruption-watch", async move { watcher.watch_corruption().await }),
+            replica.until_stopped("findings", async move { keeper.persist_findings().await }),
             Task::new("bucket-errors", async move { request_log.run(&lifecycle).await }),
             replica.until_stopped("lance", async move { lance.run(lance_job).await }).on_thread(),
         ]);
@@ -200,9 +201,7 @@ impl Node {
         }
         tasks.into_iter().for_each(|task| self.spawn(task));
         // Their reads must not delay anything else.
-        let recheck = replica.until_stopped("recheck", async move {
-            futures::future::join(checker.recheck(), checker.persist_findings()).await;
-        });
+        let recheck = replica.until_stopped("recheck", async move { checker.recheck().await });
         for task in [replica.periodic(Arc::clone(integrity), ScrubJob::default()), recheck] {
             self.parts.tasks.when_idle(task.name, task.future);
         }
