@@ -82,7 +82,7 @@ struct State {
     majority: Option<Majority>,
     comparison: Comparison,
     trust: Trust,
-    /// The latest time that this clock has shown while a jump was waiting, as the only voter's.
+    /// The latest time of a jump ahead that was waiting. It is cleared if there is another voter.
     jumped_ms: u64,
     /// The monotonic time of the reading in `trust`.
     read_at_ns: u64,

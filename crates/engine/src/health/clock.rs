@@ -51,7 +51,7 @@ impl HealthChecker {
         self.deletes_by_age().ok()?.then(|| Notice {
             object: self.node_object(),
             message: format!(
-                "its clock shows {by} of stops; deletion by age ignores that gap for {wait}"
+                "its clock shows {by} of downtime; deletion by age ignores that gap for {wait}"
             ),
             command: CONFIRM.to_owned(),
         })
