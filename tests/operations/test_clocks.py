@@ -253,6 +253,110 @@ def test_a_cluster_that_was_ahead_is_rewound_through_any_member(serve, clock):
     wait_for(nodes[0].alarms, set())
 
 
+def assert_unknown(node, place, times):
+    """Neither a query nor a restore takes these times, after a backup that knows of the setback."""
+    node.cli("backup", "create", place)
+    for it in times:
+        query = f"SELECT count(*) FROM t AS OF TIMESTAMP '{it}'"
+        assert "a clock was wrong" in node.failure("sql", query)
+        restore = ["backup", "restore", place, "--table", "t", "--as", "back", "--to", it]
+        assert "a clock was wrong" in node.failure(*restore)
+
+
+def assert_known_from_now(node, rows):
+    def count():
+        return node.attempt("sql", f"SELECT count(*) FROM t AS OF TIMESTAMP '{now()}'")
+
+    wait_for(lambda: count().returncode, 0)
+    assert node.rows(f"SELECT count(*) FROM t AS OF TIMESTAMP '{now()}'") == [(rows,)]
+
+
+def test_times_stay_unknown_when_clocks_catch_up_with_log_time(serve, clock, tmp_path):
+    place, seconds = str(tmp_path / "backups"), 30
+    nodes = three_with(serve, clock)
+    node = nodes[0]
+    node.sql("CREATE TABLE t (id int)", "CREATE TABLE quiet (id int)")
+    node.cli("backup", "create", place)
+    before = now()
+    node.sql("INSERT INTO quiet VALUES (1)")
+    clock.set(seconds)
+    time.sleep(REWIND_SECONDS)
+    node.sql("INSERT INTO t VALUES (1)")
+    ahead = now()
+    node.cli("backup", "create", place)
+    clock.set(0)
+    wait_for(lambda: len(skewed(node)), 3)
+    node.sql("INSERT INTO t VALUES (2)")
+    behind = now()
+    time.sleep(seconds)
+    assert skewed(node) == set()
+    assert_unknown(node, place, [ahead, behind])
+    assert node.rows(f"SELECT count(*) FROM t AS OF TIMESTAMP '{before}'") == [(0,)]
+    assert node.rows(f"SELECT id FROM quiet AS OF TIMESTAMP '{behind}'") == [(1,)]
+    assert_known_from_now(node, 2)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_times_stay_unknown_when_a_clock_that_was_behind_is_set(serve, clock, tmp_path, restarts):
+    place = str(tmp_path / "backups")
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)", "INSERT INTO t VALUES (1)")
+    node.cli("backup", "create", place)
+    before = now()
+    node.sql("INSERT INTO t VALUES (2)")
+    clock.set(-40 * DAY)
+    wait_for(lambda: "behind log time" in str(node.cli("log", "tail")))
+    during = now()
+    node.sql("INSERT INTO t VALUES (3)")
+    if restarts:
+        node.kill()
+    clock.set(0)
+    if restarts:
+        node.start()
+    assert_known_from_now(node, 3)
+    assert_unknown(node, place, [during])
+    assert node.rows(f"SELECT count(*) FROM t AS OF TIMESTAMP '{before}'") == [(1,)]
+    node.cli("backup", "restore", place, "--table", "t", "--as", "back", "--to", before)
+    assert node.rows("SELECT id FROM back") == [(1,)]
+
+
+def test_a_rewind_to_a_clock_that_was_wrong_leaves_its_times_unknown(serve, clock, tmp_path):
+    place = str(tmp_path / "backups")
+    clock.set(-HOUR)
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)")
+    node.cli("backup", "create", place)
+    clock.set(0)
+    restart(node)
+    node.sql("INSERT INTO t VALUES (1)")
+    before = now()
+    node.sql("INSERT INTO t VALUES (2)")
+    clock.set(-HOUR // 2)
+    wait_for(lambda: was_rewound(node))
+    during = now()
+    node.sql("INSERT INTO t VALUES (3)")
+    assert "a clock was wrong" in node.failure("sql", f"SELECT 1 FROM t AS OF TIMESTAMP '{before}'")
+    clock.set(0)
+    restart(node)
+    assert_known_from_now(node, 3)
+    assert_unknown(node, place, [before, during])
+
+
+def test_a_rewind_holds_when_the_clock_catches_up(serve, clock):
+    clock.set(-HOUR)
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)")
+    clock.set(25)
+    restart(node)
+    node.sql("INSERT INTO t VALUES (1)")
+    clock.set(0)
+    wait_for(lambda: was_rewound(node))
+    after = now()
+    node.sql("DELETE FROM t")
+    wait_for(lambda: "end the clock setback" in str(node.cli("log", "tail")))
+    assert node.rows(f"SELECT id FROM t AS OF TIMESTAMP '{after}'") == [(1,)]
+
+
 def test_clocks_that_are_reset_together_cost_no_history(serve, clock):
     nodes = three_with(serve, clock)
     nodes[0].sql("CREATE TABLE t (id int)", "CREATE TABLE dropped (id int)", "DROP TABLE dropped")

@@ -85,6 +85,8 @@ impl Identity {
             | Maintenance::EnforceRetention { .. }
             | Maintenance::EnforceRetentionAt { .. }
             | Maintenance::RewindClock(_)
+            | Maintenance::BeginSetback(_)
+            | Maintenance::EndSetback { .. }
             | Maintenance::SweepHeads
             | Maintenance::PauseJob { .. } => self.check_role(Role::Admin),
         }

@@ -254,7 +254,7 @@ fn index_at_time(table: &TableOrView, time_ms: i64, scope: &QueryScope) -> Resul
     Err(Error::BeforeHistory { table: table.name().to_owned(), reason })
 }
 
-/// Fails if the table's next change may have been made before a time, because a clock was ahead.
+/// Fails if a change of the table may lie on either side of a time, because a clock was wrong.
 fn check_time_is_known(
     name: &str,
     table: DatasetKey,
@@ -263,9 +263,9 @@ fn check_time_is_known(
 ) -> Result<(), Error> {
     let view = scope.sources.view.as_ref();
     let next = metadata_catalog::change_times(view, table, time_ms.saturating_add(1), 1)?.pop();
-    let Some((next_ms, _)) = next else { return Ok(()) };
-    let is_ahead = LOG_TIME_AHEAD_MS_MAX < next_ms.saturating_sub(scope.sources.clock.wall_ms());
-    if !is_ahead && metadata_catalog::rewound_from(view, next_ms)?.is_none_or(|it| time_ms < it) {
+    let now_ms = scope.sources.clock.wall_ms();
+    let is_ahead = next.is_some_and(|(it, _)| LOG_TIME_AHEAD_MS_MAX < it.saturating_sub(now_ms));
+    if !is_ahead && !metadata_catalog::is_time_uncertain(view, table, time_ms, now_ms)? {
         return Ok(());
     }
     let reason = "a clock was wrong, so the times of its changes are unknown; use a log index";

@@ -48,6 +48,7 @@ mod rewind;
 mod seal;
 mod sequences;
 mod session;
+mod setback;
 mod stage;
 mod streams;
 mod swept;

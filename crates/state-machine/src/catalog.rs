@@ -42,9 +42,9 @@ mod names;
 mod namespace_identity;
 mod privileges;
 mod results;
-mod rewinds;
 mod schema_history;
 mod search;
+mod setbacks;
 mod storage;
 mod streams;
 
@@ -104,7 +104,6 @@ pub use namespace_identity::{NamespaceId, is_granted, undrop_fault};
 pub(crate) use namespace_identity::{namespace_id, namespace_id_key};
 pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use results::session_result;
-pub use rewinds::{last_right_time, rewound_from};
 pub use schema_history::{
     ComputedColumn, SchemaEntry, SchemaHistory, computed_columns, encode_alike, recorded_since,
     requests_since,
@@ -113,6 +112,7 @@ pub use search::{
     active_profile, all_indexes, index_named, index_schema, indexes, profile_options, profiles,
     tables_with_index, trials, tuning, usable_indexes,
 };
+pub use setbacks::{is_time_uncertain, last_right_time, setbacks};
 pub use storage::{blob, blobs, files_hash, is_pinned, kept, leaving, locations, rescue};
 pub use streams::{
     DeltaPositions, delta_positions, position_column, retired_heads, stream_counters, stream_head,

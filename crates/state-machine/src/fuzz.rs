@@ -93,7 +93,8 @@ pub fn record(bytes: &[u8]) -> bool {
 
 fn is_value_of(table: Table, value: &[u8]) -> bool {
     match table {
-        Table::Clock | Table::SessionCount | Table::Rewind => is_record::<u64>(table, value),
+        Table::Clock | Table::SessionCount => is_record::<u64>(table, value),
+        Table::Setback => is_record::<crate::record::SetbackRecord>(table, value),
         Table::Rewritten | Table::BackupLocation => is_record::<u64>(table, value),
         Table::Session => is_record::<SessionRecord>(table, value),
         Table::SessionResult => is_record::<ResultRecord>(table, value),

@@ -19,6 +19,7 @@ mod lineage;
 mod locks;
 mod materialized;
 mod search;
+mod setbacks;
 mod streams;
 
 pub use clones::{BaseRecord, BranchNamespace, BranchRecord, CloneRecord, TrashRecord};
@@ -35,6 +36,7 @@ pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
 pub use locks::{LockHolder, RecentLocks};
 pub use materialized::{MaterializedViewRecord, Rebuild, ViewProgress};
 pub use search::{IndexRecord, ProfileRecord, TrialRecord, TuningRecord};
+pub use setbacks::SetbackRecord;
 pub use streams::{
     ConsumerRecord, StreamCounters, StreamHead, StreamMode, StreamRules, StreamTableRecord,
 };

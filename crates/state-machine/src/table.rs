@@ -184,9 +184,8 @@ pub enum Table {
     RetiredHeads = 83,
     /// [`crate::record::ConsumerRecord`] by name. Latest only.
     Consumer = 84,
-    /// The earliest time of the changes that a rewind has moved to a time, by that time. Latest
-    /// only.
-    Rewind = 85,
+    /// [`crate::record::SetbackRecord`] by the index of the entry that began it. Latest only.
+    Setback = 85,
     /// [`crate::record::MaterializedViewRecord`] by dataset. Latest only.
     MaterializedView = 86,
     /// [`crate::record::ViewProgress`] by dataset. Latest only.
@@ -280,7 +279,7 @@ impl Table {
         Self::FirstPosition,
         Self::RetiredHeads,
         Self::Consumer,
-        Self::Rewind,
+        Self::Setback,
         Self::MaterializedView,
         Self::ViewProgress,
     ];

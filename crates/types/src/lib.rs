@@ -94,7 +94,7 @@ pub use kind::ErrorKind;
 pub use lineage::{Origin, OriginKind, PersonalKind};
 pub use lock::{AdvisoryKey, AdvisoryLocks, LockMode, RowLocks};
 pub use maintenance::{
-    FilePart, HoldKind, Maintenance, PlanFile, PolicySetting, Reservation, RewindClock,
+    FilePart, HoldKind, Maintenance, PlanFile, PolicySetting, Reservation, RewindClock, Setback,
     TablePolicy, is_tag_name,
 };
 pub use materialized::{INTERNAL_COLUMNS, MaterializedViewChange, ViewRefresh};

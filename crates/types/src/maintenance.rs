@@ -137,6 +137,28 @@ pub enum Maintenance {
     /// Any other command, with a condition. It is here because [`crate::Command`] cannot grow
     /// (ADR 0064).
     Fenced(crate::Fenced),
+    /// Records that the clock is behind log time. It needs entry format 15.
+    BeginSetback(Setback),
+    /// Ends a setback. It needs entry format 15.
+    EndSetback {
+        /// The entry that began it.
+        began: LogIndex,
+        /// Whether the clock may have been set ahead again, instead of catching up.
+        has_skipped: bool,
+    },
+}
+
+/// A clock that is behind log time. Either of them may be the wrong one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct Setback {
+    /// The log time that the leader saw. With any other, the command does nothing.
+    pub log_ms: u64,
+    /// The leader's time.
+    pub clock_ms: u64,
+    /// The time of the last change that is not after `clock_ms`.
+    pub right_until_ms: u64,
+    /// The end of the recorded times that the clock may show again.
+    pub repeated_until_ms: u64,
 }
 
 /// The arguments of [`Maintenance::RewindClock`]. One entry corrects a bounded number of recorded
@@ -147,9 +169,6 @@ pub struct RewindClock {
     pub from_ms: u64,
     /// The new log time.
     pub to_ms: u64,
-    /// The last recorded time that is not ahead. The changes with a later one were made between
-    /// it and `to_ms`.
-    pub right_until_ms: u64,
 }
 
 /// The arguments of [`Maintenance::PlanFile`].
@@ -218,6 +237,8 @@ impl Maintenance {
             | Self::SweepHeads
             | Self::ExpireLeases(_)
             | Self::RewindClock(_)
+            | Self::BeginSetback(_)
+            | Self::EndSetback { .. }
             | Self::CreateTag { .. }
             | Self::Reserve { table: Reservation::New { .. }, .. }
             | Self::DropTag { .. } => None,

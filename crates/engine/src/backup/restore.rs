@@ -86,6 +86,9 @@ pub(super) async fn run(
     let repository = Repository::open(config.machine.as_ref(), place)?;
     let plan = plan(&repository, to, config.machine.clock().wall_ms()).await?;
     let staging = Staging::begin(&config.data_dir, matches!(target, Target::Bucket(_)))?;
+    if let RestorePoint::Time(time_ms) = to {
+        Box::pin(check_time_is_known(&repository, time_ms, &staging)).await?;
+    }
     let built = Box::pin(build(config, &repository, &plan, &staging, target)).await?;
     blocking(move || staging.publish()).await?;
     Ok(built)
@@ -147,6 +150,28 @@ fn time_is_unknown() -> Error {
     let message =
         "a clock was wrong, so the times of the changes around the restore point are unknown";
     fault_with_hint(ErrorKind::OutOfRange, message.to_owned(), "give a log index with --to")
+}
+
+/// Fails for a time that a setback has made unknown. The newest intact backup has all of them, also
+/// those that came after the restore point.
+async fn check_time_is_known(
+    repository: &Repository,
+    time_ms: u64,
+    staging: &Staging,
+) -> Result<(), Error> {
+    for name in repository.names().await?.iter().rev() {
+        let Some(manifest) = repository.intact_manifest(name).await? else { continue };
+        let state = match State::load(repository, &manifest, &staging.scratch()).await {
+            Err(error) if error.kind() == ErrorKind::Corrupt => continue,
+            loaded => loaded?,
+        };
+        let setbacks = catalog::setbacks(state.store.as_ref())?;
+        if setbacks.iter().any(|(_, it)| it.uncertain_at(time_ms, manifest.time_ms).is_some()) {
+            return Err(time_is_unknown());
+        }
+        break;
+    }
+    Ok(())
 }
 
 /// Returns the first intact manifest with the index of `first`. All of them have the same state.

@@ -2,7 +2,6 @@
 
 use std::fs::{File, Permissions};
 use std::io::{self, Write as _};
-use std::ops::Range;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -49,8 +48,6 @@ pub(super) struct Landmarks {
     pub(super) attests: Vec<(LogIndex, Attest)>,
     /// Each entry that advanced the log time, with that time.
     times: Vec<(LogIndex, u64)>,
-    /// The periods whose entries a wrong clock has dated.
-    unknown: Vec<Range<u64>>,
 }
 
 pub(super) fn scratch_error(path: &Path, source: io::Error) -> Error {
@@ -166,8 +163,7 @@ impl Landmarks {
     pub(super) fn index_at(&self, time_ms: u64, last: LogIndex, now_ms: u64) -> Option<LogIndex> {
         let later = self.times.iter().find(|(_, at_ms)| time_ms < *at_ms);
         let is_ahead = later.is_some_and(|it| LOG_TIME_AHEAD_MS_MAX < it.1.saturating_sub(now_ms));
-        let is_known = !is_ahead && !self.unknown.iter().any(|it| it.contains(&time_ms));
-        is_known.then(|| later.map_or(last, |(index, _)| LogIndex(index.0 - 1)))
+        (!is_ahead).then(|| later.map_or(last, |(index, _)| LogIndex(index.0 - 1)))
     }
 
     fn add(&mut self, index: LogIndex, entry: &Entry) -> Result<(), Error> {
@@ -179,7 +175,6 @@ impl Landmarks {
             let right = self.times.partition_point(|(_, time_ms)| *time_ms <= rewind.to_ms);
             let first = self.times.drain(right..).next().map_or(index, |(first, _)| first);
             self.times.push((first, rewind.to_ms));
-            self.unknown.push(rewind.right_until_ms..rewind.to_ms);
         }
         if self.times.last().is_none_or(|(_, time_ms)| *time_ms < envelope.proposed_at_ms) {
             self.times.push((index, envelope.proposed_at_ms));

@@ -243,7 +243,7 @@ impl NodeClock {
     /// Returns the time without a majority. A jump ahead holds at once as far as it is trusted, as
     /// when a clock that was behind is set.
     fn unconfirmed_ms(&self) -> u64 {
-        let trusted_ms = self.state().trust.trusted_ms.min(self.machine.wall_ms());
+        let trusted_ms = self.trust().trusted_ms.min(self.machine.wall_ms());
         self.steady.wall_ms().max(trusted_ms)
     }
 

@@ -1,21 +1,18 @@
-//! The task that compares this node's clock with those of the voters, rewinds a single voter's log
-//! time that is ahead, and saves the trusted time for the next start (ADR 0105).
+//! The task that compares this node's clock with those of the voters, records when it is behind log
+//! time, and saves the trusted time for the next start (ADR 0105).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::limits::LOG_TIME_AHEAD_MS_MAX;
-use alluvium_types::{Command, Maintenance, RewindClock};
 use futures::future::join_all;
 
-use crate::api::Caller;
 use crate::clock::trust::Trust;
-use crate::clock::{Doubt, NodeClock, Reading};
+use crate::clock::{Doubt, NodeClock, Reading, SKEW_MS_MAX};
 use crate::cluster::membership::Membership;
+use crate::cluster::setbacks;
 use crate::config::Config;
 use crate::error::{Error, error_chain};
-use crate::log::proposer::Proposer;
 use crate::runtime::blocking::blocking;
 use crate::store::data_dir::DataDir;
 use crate::store::state_file::{self, Stored};
@@ -55,12 +52,14 @@ fn last_trust(saved: Option<Trust>, log_ms: u64) -> Option<Trust> {
 #[derive(Debug)]
 pub(crate) struct ClockCheck {
     saved: Option<Trust>,
+    /// The time of the last check as the leader, or log time at the start.
+    checked_ms: Option<u64>,
     membership: Arc<Membership>,
 }
 
 impl ClockCheck {
     pub(crate) fn new(membership: Arc<Membership>) -> Self {
-        Self { saved: read_saved(&membership.cx.dir), membership }
+        Self { saved: read_saved(&membership.cx.dir), checked_ms: None, membership }
     }
 
     /// Checks for as long as it is awaited.
@@ -76,14 +75,27 @@ impl ClockCheck {
         }
     }
 
-    /// Rewinds log time and saves the trusted time, as far as either is needed.
+    /// Records setbacks, rewinds log time and saves the trusted time, as far as each is needed.
     pub(crate) async fn correct(&mut self) {
-        let Membership { proposer, cx, .. } = self.membership.as_ref();
-        let is_allowed = |log_ms| cx.leads() && cx.clock.may_rewind(log_ms);
-        let rewound = rewind(proposer, &is_allowed).await;
-        if let Err(error) = rewound.and(self.save().await) {
+        let recorded = self.record_setbacks().await;
+        if let Err(error) = recorded.and(self.save().await) {
             tracing::debug!(error = error_chain(&error), "could not correct or save the time");
         }
+    }
+
+    async fn record_setbacks(&mut self) -> Result<(), Error> {
+        let Membership { proposer, cx, .. } = self.membership.as_ref();
+        let last_ms = *self.checked_ms.get_or_insert(catalog::clock(cx.view())?);
+        if cx.leads() && cx.clock.may_stamp() {
+            let now_ms = cx.clock.wall_ms();
+            // Until the node follows a jump ahead, its stamps may still be too early.
+            if cx.clock.machine_ms() <= now_ms + SKEW_MS_MAX {
+                setbacks::end_reached(proposer, last_ms, now_ms).await?;
+                self.checked_ms = Some(now_ms);
+            }
+            setbacks::begin(proposer, &|log_ms| cx.clock.may_rewind(log_ms)).await?;
+        }
+        Ok(())
     }
 
     async fn compare(&self) {
@@ -135,27 +147,4 @@ impl ClockCheck {
         }
         Ok(())
     }
-}
-
-/// Moves log time back to this node's clock, for as long as that `is_allowed` for the log time.
-pub(crate) async fn rewind(
-    proposer: &Proposer,
-    is_allowed: &(dyn Fn(u64) -> bool + Sync),
-) -> Result<(), Error> {
-    let cx = &proposer.cx;
-    while cx.log_time_ahead_ms()?.is_some() {
-        let (from_ms, to_ms) = (catalog::clock(cx.view())?, cx.clock.wall_ms());
-        if !is_allowed(from_ms) || from_ms.saturating_sub(to_ms) <= LOG_TIME_AHEAD_MS_MAX {
-            break;
-        }
-        let right_until_ms = catalog::last_right_time(cx.view(), to_ms)?;
-        let command = Maintenance::RewindClock(RewindClock { from_ms, to_ms, right_until_ms });
-        proposer.propose(&Caller::system(), Command::Maintenance(command), &[]).await?;
-        tracing::info!(by_ms = from_ms - to_ms, "rewinding log time");
-        if from_ms < catalog::clock(cx.view())? {
-            // The leader's clock is the one that is ahead.
-            break;
-        }
-    }
-    Ok(())
 }

@@ -8,3 +8,4 @@ pub(crate) mod membership;
 pub(crate) mod peer_port;
 pub(crate) mod quorum_check;
 pub(crate) mod removal_check;
+pub(crate) mod setbacks;

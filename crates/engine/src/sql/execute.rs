@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 
 use crate::api::{Caller, Written};
 use crate::clock::Comparison;
-use crate::cluster::clock_check;
+use crate::cluster::setbacks;
 use crate::error::Error;
 use crate::job_runner::Job;
 use crate::sql::query::SqlExecutor;
@@ -166,7 +166,7 @@ impl SqlExecutor {
             return Err(alluvium_query::Error::refused("55000", message.to_owned()).into());
         }
         self.cx.clock.confirm();
-        clock_check::rewind(&self.proposer.as_system(), &|_| true).await?;
+        setbacks::confirm(&self.proposer.as_system()).await?;
         Ok(Written { index: self.cx.applied(), count: 1 })
     }
 

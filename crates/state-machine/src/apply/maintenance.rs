@@ -35,6 +35,10 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Maintenance) -> Result<Outc
         Maintenance::Fenced(_) => Err(draft.illegal("a fenced command is fenced again")),
         Maintenance::ExpireLeases(leases) => super::locks::expire(draft, leases),
         Maintenance::RewindClock(command) => super::rewind::apply(draft, *command),
+        Maintenance::BeginSetback(setback) => Ok(super::setback::begin(draft, *setback)),
+        Maintenance::EndSetback { began, has_skipped } => {
+            super::setback::end(draft, *began, *has_skipped)
+        }
         Maintenance::SetPolicy { dataset, settings } => set_policy(draft, *dataset, settings),
         Maintenance::EnforceRetention { dataset } => enforce_retention(draft, *dataset, u64::MAX),
         Maintenance::EnforceRetentionAt { dataset, trusted_ms } => {

@@ -6,13 +6,13 @@ use alluvium_types::limits::EXPIRE_VERSIONS_MAX;
 use alluvium_types::{Outcome, RewindClock};
 
 use super::draft::{Draft, Stop};
-use super::upload;
+use super::{setback, upload};
 use crate::record::{PolicyRecord, TrashRecord, UploadRecord};
 use crate::{Key, Table, catalog};
 
 pub(super) fn apply(draft: &mut Draft<'_>, command: RewindClock) -> Result<Outcome, Stop> {
-    let RewindClock { from_ms, to_ms, .. } = command;
-    if draft.now_ms != from_ms || from_ms <= to_ms || !move_changes(draft, command)? {
+    let RewindClock { from_ms, to_ms } = command;
+    if draft.now_ms != from_ms || from_ms <= to_ms || !move_changes(draft, to_ms)? {
         return Ok(Outcome::Maintained);
     }
     for (id, record) in catalog::uploads(draft.view())? {
@@ -38,13 +38,14 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: RewindClock) -> Result<Outco
             draft.put(Table::Trash, Key::dataset(dataset), &record)?;
         }
     }
+    setback::rewind(draft, to_ms)?;
     draft.put_small(Table::Clock, Key::empty(), &to_ms);
     Ok(Outcome::Maintained)
 }
 
 /// Moves later changes to the new log time. Returns whether none is left.
-fn move_changes(draft: &mut Draft<'_>, command: RewindClock) -> Result<bool, Stop> {
-    let (RewindClock { to_ms, right_until_ms, .. }, mut budget) = (command, EXPIRE_VERSIONS_MAX);
+fn move_changes(draft: &mut Draft<'_>, to_ms: u64) -> Result<bool, Stop> {
+    let mut budget = EXPIRE_VERSIONS_MAX;
     for table in catalog::stored(draft.view())? {
         let later = catalog::change_times(draft.view(), table.dataset, to_ms + 1, budget)?;
         let Some((_, first)) = later.first() else { continue };
@@ -55,7 +56,6 @@ fn move_changes(draft: &mut Draft<'_>, command: RewindClock) -> Result<bool, Sto
         for (time_ms, _) in &later {
             draft.delete(Table::ChangeTime, Key::change_time(table.dataset, *time_ms));
         }
-        draft.put_small(Table::Rewind, Key::rewind(to_ms), &right_until_ms);
         budget -= later.len();
         if budget == 0 {
             return Ok(false);

@@ -216,10 +216,10 @@ impl Key {
         Self::dataset(key).then(&time_ms.to_be_bytes())
     }
 
-    /// A key of [`Table::Rewind`].
+    /// A key of [`Table::Setback`].
     #[must_use]
-    pub fn rewind(time_ms: u64) -> Self {
-        Self(time_ms.to_be_bytes().to_vec())
+    pub fn setback(began: LogIndex) -> Self {
+        Self(began.0.to_be_bytes().to_vec())
     }
 
     /// A key of [`Table::RecentWrite`].

@@ -52,7 +52,7 @@ impl Table {
             | Self::InheritedIndex | Self::Tuning | Self::NamespaceId | Self::TrashNamespace
             | Self::RetiredSequence | Self::Dependency | Self::ComputedColumn
             | Self::RecordedSince | Self::StreamTable | Self::StreamCounters | Self::FirstPosition
-            | Self::RetiredHeads | Self::Consumer | Self::Rewind => None,
+            | Self::RetiredHeads | Self::Consumer | Self::Setback => None,
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Random fences, expiries of leases and rewinds of log time.
+//! Random fences, expiries of leases, setbacks and rewinds of log time.
 
 use alluvium_types::codec::DEPENDENCY_FORMAT;
-use alluvium_types::{Command, Maintenance, RewindClock};
+use alluvium_types::{Command, Maintenance, RewindClock, Setback};
 
 use super::Workload;
 use crate::{View, ViewError, catalog};
@@ -15,19 +15,33 @@ impl Workload {
         command.fenced_by(self.prng.below(3).into())
     }
 
-    /// Sometimes returns a command that expires leases or rewinds log time.
+    /// Sometimes returns a command that expires leases, records a setback or rewinds log time.
     pub(super) fn of_time(&mut self, view: &dyn View) -> Result<Option<Command>, ViewError> {
         if self.format < DEPENDENCY_FORMAT || !self.prng.one_in(60) {
             return Ok(None);
         }
-        let command = if self.prng.one_in(2) {
-            let leases = catalog::leases(view)?.into_iter();
-            Maintenance::ExpireLeases(leases.map(|(id, it)| (id, it.serial)).take(1).collect())
-        } else {
-            let from_ms = catalog::clock(view)?;
-            self.now_ms = from_ms.saturating_sub(self.prng.below(3_000));
-            let right_until_ms = catalog::last_right_time(view, self.now_ms)?;
-            Maintenance::RewindClock(RewindClock { from_ms, to_ms: self.now_ms, right_until_ms })
+        let log_ms = catalog::clock(view)?;
+        let clock_ms = log_ms.saturating_sub(self.prng.below(3_000));
+        let command = match self.prng.below(4) {
+            0 => {
+                let leases = catalog::leases(view)?.into_iter();
+                Maintenance::ExpireLeases(leases.map(|(id, it)| (id, it.serial)).take(1).collect())
+            }
+            1 => {
+                self.now_ms = clock_ms;
+                let right_until_ms = catalog::last_right_time(view, clock_ms)?;
+                let setback =
+                    Setback { log_ms, clock_ms, right_until_ms, repeated_until_ms: log_ms };
+                Maintenance::BeginSetback(setback)
+            }
+            2 => {
+                let Some((began, _)) = catalog::setbacks(view)?.pop() else { return Ok(None) };
+                Maintenance::EndSetback { began, has_skipped: self.prng.one_in(2) }
+            }
+            _ => {
+                self.now_ms = clock_ms;
+                Maintenance::RewindClock(RewindClock { from_ms: log_ms, to_ms: clock_ms })
+            }
         };
         Ok(Some(Command::Maintenance(command)))
     }

@@ -97,6 +97,8 @@ fn version_of_maintenance(change: &Maintenance) -> u16 {
         Maintenance::SweepHeads
         | Maintenance::ExpireLeases(_)
         | Maintenance::RewindClock(_)
+        | Maintenance::BeginSetback(_)
+        | Maintenance::EndSetback { .. }
         | Maintenance::EnforceRetentionAt { .. } => DEPENDENCY_FORMAT,
     }
 }

@@ -1,9 +1,9 @@
-//! Leases, fences and rewinds of log time.
+//! Leases, fences, setbacks and rewinds of log time.
 
 use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{
     AdvisoryKey, AdvisoryLocks, HoldKind, LockMode, Maintenance, PolicySetting, RewindClock,
-    UploadId,
+    Setback, UploadId,
 };
 
 use super::*;
@@ -30,11 +30,26 @@ fn refused(fault: DefinitionFault) -> Outcome {
     Outcome::Rejected(Rejection::Definition(fault))
 }
 
-fn rewind(machine: &mut Machine, to_ms: u64) {
+/// Sets the clock back. Returns the entry that records it.
+fn set_back(machine: &mut Machine, clock_ms: u64) -> LogIndex {
+    let log_ms = catalog::clock(&machine.store).expect("reads");
+    let right_until_ms = catalog::last_right_time(&machine.store, clock_ms).expect("reads");
+    machine.now_ms = clock_ms;
+    let setback = Setback { log_ms, clock_ms, right_until_ms, repeated_until_ms: log_ms };
+    maintain(machine, Maintenance::BeginSetback(setback));
+    machine.last()
+}
+
+fn rewind(machine: &mut Machine, to_ms: u64) -> LogIndex {
     let from_ms = catalog::clock(&machine.store).expect("reads");
-    let right_until_ms = catalog::last_right_time(&machine.store, to_ms).expect("reads");
-    machine.now_ms = to_ms;
-    maintain(machine, Maintenance::RewindClock(RewindClock { from_ms, to_ms, right_until_ms }));
+    let began = set_back(machine, to_ms);
+    maintain(machine, Maintenance::RewindClock(RewindClock { from_ms, to_ms }));
+    began
+}
+
+fn uncertain<const N: usize>(machine: &Machine, table: DatasetKey, times: [u64; N]) -> [bool; N] {
+    let (store, now_ms) = (&machine.store, machine.now_ms);
+    times.map(|it| catalog::is_time_uncertain(store, table, it, now_ms).expect("reads"))
 }
 
 #[test]
@@ -71,11 +86,56 @@ fn a_rewind_moves_later_changes_to_its_time_and_records_since_when_they_are_unkn
     rewind(&mut machine, 5_000);
     let times = |table| catalog::change_times(&machine.store, table, 0, 9).expect("reads");
     assert_eq!((times(right)[0].0, times(wrong)), (1_000, vec![(5_000, index)]));
-    assert_eq!(catalog::rewound_from(&machine.store, 5_000).expect("reads"), Some(1_000));
+    assert_eq!(uncertain(&machine, wrong, [999, 1_000, 4_999, 5_000]), [false, true, true, false]);
+    assert_eq!(uncertain(&machine, right, [1_000, 4_999]), [false, false]);
     assert_eq!(catalog::clock(&machine.store).expect("reads"), 5_000);
-    let late = RewindClock { from_ms: 8 * HOUR_MS + 1_000, to_ms: 2_000, right_until_ms: 0 };
+    let late = RewindClock { from_ms: 8 * HOUR_MS + 1_000, to_ms: 2_000 };
     maintain(&mut machine, Maintenance::RewindClock(late));
     assert_eq!(catalog::clock(&machine.store).expect("reads"), 5_000, "it saw another time");
+}
+
+#[test]
+fn times_that_a_clock_repeats_or_skips_stay_uncertain() {
+    let mut machine = machine();
+    let quiet = machine.register("quiet");
+    machine.now_ms = HOUR_MS;
+    let busy = machine.register("busy");
+    let began = set_back(&mut machine, 5_000);
+    machine.now_ms = 2 * HOUR_MS;
+    let times = [999, 5_000, HOUR_MS, 2 * HOUR_MS];
+    assert_eq!(uncertain(&machine, busy, times), [false, true, true, true]);
+    maintain(&mut machine, Maintenance::EndSetback { began, has_skipped: true });
+    maintain(&mut machine, Maintenance::EndSetback { began, has_skipped: false });
+    assert_eq!(uncertain(&machine, busy, times), [false, true, true, false]);
+    assert_eq!(uncertain(&machine, quiet, times), [false; 4]);
+}
+
+#[test]
+fn the_times_after_a_rewind_are_known_unless_the_clock_skips_back_to_the_former_time() {
+    for has_skipped in [false, true] {
+        let mut machine = machine();
+        machine.now_ms = HOUR_MS;
+        let table = machine.register("t");
+        let began = rewind(&mut machine, 5_000);
+        assert_eq!(uncertain(&machine, table, [6_000, HOUR_MS]), [false, true]);
+        machine.now_ms = HOUR_MS + 9_000;
+        maintain(&mut machine, Maintenance::EndSetback { began, has_skipped });
+        let times = [6_000, HOUR_MS, machine.now_ms];
+        assert_eq!(uncertain(&machine, table, times), [has_skipped, has_skipped, false]);
+        rewind(&mut machine, 20_000);
+        assert_eq!(uncertain(&machine, table, [6_000, 20_000]), [has_skipped, false]);
+    }
+}
+
+#[test]
+fn a_setback_from_before_a_rewind_is_not_recorded_after_it() {
+    let mut machine = machine();
+    machine.now_ms = HOUR_MS;
+    machine.register("t");
+    rewind(&mut machine, 5_000);
+    let setbacks = catalog::setbacks(&machine.store).expect("reads");
+    maintain(&mut machine, Maintenance::BeginSetback(setbacks[0].1.setback));
+    assert_eq!(catalog::setbacks(&machine.store).expect("reads"), setbacks);
 }
 
 #[test]
