@@ -83,8 +83,12 @@ def skewed(node):
     return {name for kind, name in node.alarms() if kind == "clock_skew"}
 
 
+def has_logged(node, words):
+    return words in str(node.cli("log", "tail", "-n", "100"))
+
+
 def was_rewound(node):
-    return "rewind" in str(node.cli("log", "tail", "-n", "100"))
+    return has_logged(node, "rewind")
 
 
 def test_quick_a_single_node_that_starts_ahead_deletes_nothing_and_recovers(serve, clock):
@@ -272,7 +276,7 @@ def assert_known_from_now(node, rows):
 
 
 def test_times_stay_unknown_when_clocks_catch_up_with_log_time(serve, clock, tmp_path):
-    place, seconds = str(tmp_path / "backups"), 30
+    place, seconds = str(tmp_path / "backups"), 45
     nodes = three_with(serve, clock)
     node = nodes[0]
     node.sql("CREATE TABLE t (id int)", "CREATE TABLE quiet (id int)")
@@ -305,7 +309,7 @@ def test_times_stay_unknown_when_a_clock_that_was_behind_is_set(serve, clock, tm
     before = now()
     node.sql("INSERT INTO t VALUES (2)")
     clock.set(-40 * DAY)
-    wait_for(lambda: "behind log time" in str(node.cli("log", "tail")))
+    wait_for(lambda: has_logged(node, "begin a clock setback"))
     during = now()
     node.sql("INSERT INTO t VALUES (3)")
     if restarts:
@@ -318,6 +322,42 @@ def test_times_stay_unknown_when_a_clock_that_was_behind_is_set(serve, clock, tm
     assert node.rows(f"SELECT count(*) FROM t AS OF TIMESTAMP '{before}'") == [(1,)]
     node.cli("backup", "restore", place, "--table", "t", "--as", "back", "--to", before)
     assert node.rows("SELECT id FROM back") == [(1,)]
+
+
+def test_times_stay_unknown_when_a_clock_was_behind_but_not_behind_log_time(serve, clock, tmp_path):
+    place = str(tmp_path / "backups")
+    clock.set(-10 * HOUR)
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)")
+    node.cli("backup", "create", place)
+    clock.set(0)
+    node.sql("ALTER SYSTEM CONFIRM CLOCK")
+    time.sleep(REWIND_SECONDS)
+    before = now()
+    clock.set(-8 * HOUR)
+    node.sql("INSERT INTO t VALUES (1)")
+    wait_for(lambda: has_logged(node, "begin a clock setback"))
+    clock.set(0)
+    assert_known_from_now(node, 1)
+    assert_unknown(node, place, [before])
+
+
+def test_a_backup_from_before_a_jump_vouches_for_its_times(serve, clock, tmp_path):
+    place = str(tmp_path / "backups")
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)", "INSERT INTO t VALUES (1)")
+    node.cli("backup", "create", place)
+    before = now()
+    node.cli("backup", "create", place)
+    clock.set(8 * HOUR)
+    restart(node)
+    node.sql("INSERT INTO t VALUES (2)")
+    clock.set(0)
+    wait_for(lambda: was_rewound(node))
+    node.cli("backup", "create", place)
+    node.cli("backup", "restore", place, "--table", "t", "--as", "back", "--to", before)
+    assert node.rows("SELECT id FROM back") == [(1,)]
+    assert node.rows("SELECT count(*) FROM t AS OF TIMESTAMP '9999-01-01'") == [(2,)]
 
 
 def test_a_rewind_to_a_clock_that_was_wrong_leaves_its_times_unknown(serve, clock, tmp_path):
@@ -346,14 +386,14 @@ def test_a_rewind_holds_when_the_clock_catches_up(serve, clock):
     clock.set(-HOUR)
     node = serve(prefix=clock.prefix)
     node.sql("CREATE TABLE t (id int)")
-    clock.set(25)
+    clock.set(40)
     restart(node)
     node.sql("INSERT INTO t VALUES (1)")
     clock.set(0)
     wait_for(lambda: was_rewound(node))
     after = now()
     node.sql("DELETE FROM t")
-    wait_for(lambda: "end the clock setback" in str(node.cli("log", "tail")))
+    wait_for(lambda: has_logged(node, "end the clock setback"))
     assert node.rows(f"SELECT id FROM t AS OF TIMESTAMP '{after}'") == [(1,)]
 
 

@@ -94,7 +94,6 @@ pub fn record(bytes: &[u8]) -> bool {
 fn is_value_of(table: Table, value: &[u8]) -> bool {
     match table {
         Table::Clock | Table::SessionCount => is_record::<u64>(table, value),
-        Table::Setback => is_record::<crate::record::SetbackRecord>(table, value),
         Table::Rewritten | Table::BackupLocation => is_record::<u64>(table, value),
         Table::Session => is_record::<SessionRecord>(table, value),
         Table::SessionResult => is_record::<ResultRecord>(table, value),
@@ -156,7 +155,7 @@ fn is_value_of(table: Table, value: &[u8]) -> bool {
         Table::Erasure => is_record::<crate::record::ErasureRecord>(table, value),
         Table::ErasurePart | Table::ErasureQueue => true,
         Table::Tag => is_record::<crate::record::TagRecord>(table, value),
-        Table::Lance => is_record::<LanceRecord>(table, value),
+        Table::Lance | Table::Setback => of_other(table, value),
         Table::StreamTable | Table::StreamCounters | Table::StreamHead => of_other(table, value),
         Table::FirstPosition | Table::RetiredHeads | Table::QueryView => of_other(table, value),
         Table::MaterializedView | Table::ViewProgress | Table::Consumer => of_other(table, value),
@@ -174,6 +173,8 @@ fn of_other(table: Table, value: &[u8]) -> bool {
         Table::QueryView => is_record::<crate::record::QueryViewRecord>(table, value),
         Table::ViewProgress => is_record::<crate::record::ViewProgress>(table, value),
         Table::Consumer => is_record::<crate::record::ConsumerRecord>(table, value),
+        Table::Lance => is_record::<LanceRecord>(table, value),
+        Table::Setback => is_record::<crate::record::SetbackRecord>(table, value),
         Table::RetiredHeads => value.is_empty(),
         _ => false,
     }

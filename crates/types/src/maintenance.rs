@@ -137,7 +137,7 @@ pub enum Maintenance {
     /// Any other command, with a condition. It is here because [`crate::Command`] cannot grow
     /// (ADR 0064).
     Fenced(crate::Fenced),
-    /// Records that the clock is behind log time. It needs entry format 15.
+    /// Records that the clock has gone back. It needs entry format 15.
     BeginSetback(Setback),
     /// Ends a setback. It needs entry format 15.
     EndSetback {
@@ -148,16 +148,18 @@ pub enum Maintenance {
     },
 }
 
-/// A clock that is behind log time. Either of them may be the wrong one.
+/// A clock that is behind a former time. Either of them may be the wrong one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Setback {
-    /// The log time that the leader saw. With any other, the command does nothing.
-    pub log_ms: u64,
+    /// Log time, or a later time that the clock has shown.
+    pub former_ms: u64,
     /// The leader's time.
     pub clock_ms: u64,
-    /// The time of the last change that is not after `clock_ms`.
-    pub right_until_ms: u64,
-    /// The end of the recorded times that the clock may show again.
+    /// The earliest log time of the changes since. If log time is lower, the command does nothing.
+    pub changes_from_ms: u64,
+    /// The start of the recorded times that the clock may show again: the last change before them.
+    pub repeated_from_ms: u64,
+    /// Their end.
     pub repeated_until_ms: u64,
 }
 

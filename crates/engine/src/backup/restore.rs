@@ -87,7 +87,7 @@ pub(super) async fn run(
     let plan = plan(&repository, to, config.machine.clock().wall_ms()).await?;
     let staging = Staging::begin(&config.data_dir, matches!(target, Target::Bucket(_)))?;
     if let RestorePoint::Time(time_ms) = to {
-        Box::pin(check_time_is_known(&repository, time_ms, &staging)).await?;
+        Box::pin(check_time_is_known(&repository, &plan, time_ms, &staging)).await?;
     }
     let built = Box::pin(build(config, &repository, &plan, &staging, target)).await?;
     blocking(move || staging.publish()).await?;
@@ -156,16 +156,25 @@ fn time_is_unknown() -> Error {
 /// those that came after the restore point.
 async fn check_time_is_known(
     repository: &Repository,
+    plan: &Plan,
     time_ms: u64,
     staging: &Staging,
 ) -> Result<(), Error> {
+    let covering = plan.next.as_ref().unwrap_or(&plan.base);
     for name in repository.names().await?.iter().rev() {
         let Some(manifest) = repository.intact_manifest(name).await? else { continue };
         let state = match State::load(repository, &manifest, &staging.scratch()).await {
-            Err(error) if error.kind() == ErrorKind::Corrupt => continue,
+            Err(error) if error.kind() == ErrorKind::Corrupt => {
+                tracing::warn!("skipping a backup: {error}");
+                continue;
+            }
             loaded => loaded?,
         };
-        let setbacks = catalog::setbacks(state.store.as_ref())?;
+        let mut setbacks = catalog::setbacks(state.store.as_ref())?;
+        // A backup from before a wrong time shows that nothing else had changed until then.
+        setbacks.retain(|(began, it)| {
+            began.0 <= covering.index || it.setback.clock_ms < covering.time_ms
+        });
         if setbacks.iter().any(|(_, it)| it.uncertain_at(time_ms, manifest.time_ms).is_some()) {
             return Err(time_is_unknown());
         }

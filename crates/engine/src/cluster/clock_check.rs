@@ -1,5 +1,5 @@
-//! The task that compares this node's clock with those of the voters, records when it is behind log
-//! time, and saves the trusted time for the next start (ADR 0105).
+//! The task that compares this node's clock with those of the voters, records when it goes back,
+//! and saves the trusted time for the next start (ADR 0105).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +52,7 @@ fn last_trust(saved: Option<Trust>, log_ms: u64) -> Option<Trust> {
 #[derive(Debug)]
 pub(crate) struct ClockCheck {
     saved: Option<Trust>,
-    /// The time of the last check as the leader, or log time at the start.
+    /// The time of the last check, while this node leads.
     checked_ms: Option<u64>,
     membership: Arc<Membership>,
 }
@@ -77,24 +77,32 @@ impl ClockCheck {
 
     /// Records setbacks, rewinds log time and saves the trusted time, as far as each is needed.
     pub(crate) async fn correct(&mut self) {
-        let recorded = self.record_setbacks().await;
-        if let Err(error) = recorded.and(self.save().await) {
+        let corrected = async {
+            // First too, because the end of a setback may carry a jump into the log.
+            self.save().await?;
+            self.record_setbacks().await?;
+            self.save().await
+        };
+        if let Err(error) = corrected.await {
             tracing::debug!(error = error_chain(&error), "could not correct or save the time");
         }
     }
 
     async fn record_setbacks(&mut self) -> Result<(), Error> {
         let Membership { proposer, cx, .. } = self.membership.as_ref();
-        let last_ms = *self.checked_ms.get_or_insert(catalog::clock(cx.view())?);
-        if cx.leads() && cx.clock.may_stamp() {
-            let now_ms = cx.clock.wall_ms();
-            // Until the node follows a jump ahead, its stamps may still be too early.
-            if cx.clock.machine_ms() <= now_ms + SKEW_MS_MAX {
-                setbacks::end_reached(proposer, last_ms, now_ms).await?;
-                self.checked_ms = Some(now_ms);
-            }
-            setbacks::begin(proposer, &|log_ms| cx.clock.may_rewind(log_ms)).await?;
+        if !cx.leads() || !cx.clock.may_stamp() {
+            self.checked_ms = None;
+            return Ok(());
         }
+        let last_ms = self.checked_ms.map_or_else(|| catalog::clock(cx.view()), Ok)?;
+        let now_ms = cx.clock.wall_ms();
+        let shown_ms = self.checked_ms.unwrap_or(0).max(cx.clock.trust().trusted_ms);
+        setbacks::begin(proposer, shown_ms, &|log_ms| cx.clock.may_rewind(log_ms)).await?;
+        // Until the node follows a jump ahead, its stamps may still be too early.
+        if cx.clock.machine_ms() <= cx.clock.wall_ms() + SKEW_MS_MAX {
+            setbacks::end_reached(proposer, last_ms, now_ms).await?;
+        }
+        self.checked_ms = Some(now_ms);
         Ok(())
     }
 

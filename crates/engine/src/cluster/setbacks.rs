@@ -1,4 +1,4 @@
-//! The entries that follow a clock which is behind log time: setbacks and rewinds (ADR 0105).
+//! The entries that follow a clock which has gone back: setbacks and rewinds (ADR 0105).
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::SetbackRecord;
@@ -15,25 +15,20 @@ use crate::log::proposer::Proposer;
 /// bound, a clock that was reset by years does not hide all history.
 const REPEATED_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
 
-/// Records that this node's clock is behind log time, if it is. Moves log time back to it if the
-/// node `may_rewind` from there.
+/// Records that this node's clock is behind log time or a time that it has `shown_ms`, if it is.
+/// Moves log time back to it if the node `may_rewind` from there.
 pub(super) async fn begin(
     proposer: &Proposer,
+    shown_ms: u64,
     may_rewind: &(dyn Fn(u64) -> bool + Sync),
 ) -> Result<(), Error> {
     let cx = &proposer.cx;
     loop {
         let (log_ms, clock_ms) = (catalog::clock(cx.view())?, cx.clock.wall_ms());
-        if log_ms.saturating_sub(clock_ms) <= LOG_TIME_AHEAD_MS_MAX {
-            return Ok(());
-        }
-        if !open(cx)?.iter().any(|(_, it)| covers(it, log_ms, clock_ms)) {
-            let right_until_ms = catalog::last_right_time(cx.view(), clock_ms)?;
-            let repeated_until_ms = log_ms.min(clock_ms + REPEATED_MS_MAX);
-            let setback = Setback { log_ms, clock_ms, right_until_ms, repeated_until_ms };
+        if let Some(setback) = unrecorded(cx, log_ms, log_ms.max(shown_ms), clock_ms)? {
             propose(proposer, Maintenance::BeginSetback(setback)).await?;
         }
-        if !may_rewind(log_ms) {
+        if !is_ahead(log_ms, clock_ms) || !may_rewind(log_ms) {
             return Ok(());
         }
         let rewind = RewindClock { from_ms: log_ms, to_ms: cx.clock.wall_ms() };
@@ -46,18 +41,19 @@ pub(super) async fn begin(
     }
 }
 
-/// Ends the setbacks whose log time the clock has reached, on its way from `last_ms` to `now_ms`.
+/// Ends the setbacks whose former time the clock has reached, on its way from `last_ms` to `now_ms`.
 pub(super) async fn end_reached(
     proposer: &Proposer,
     last_ms: u64,
     now_ms: u64,
 ) -> Result<(), Error> {
-    let step_ms = now_ms.saturating_sub(last_ms) + SKEW_MS_MAX;
-    for (began, SetbackRecord { setback, stood_at_ms, .. }) in open(&proposer.cx)? {
-        if setback.log_ms <= now_ms {
-            // A rewind holds, unless the clock has gained all that it had lost.
-            let has_skipped = stood_at_ms == setback.log_ms
-                || setback.log_ms.saturating_sub(setback.clock_ms) <= step_ms;
+    for (began, record) in open(&proposer.cx)? {
+        let Setback { former_ms, clock_ms, changes_from_ms, .. } = record.setback;
+        if former_ms <= now_ms {
+            // It has caught up, unless one step has gained all that it had lost.
+            let is_reading = changes_from_ms < last_ms && last_ms < former_ms;
+            let has_skipped =
+                !is_reading || former_ms.saturating_sub(clock_ms) <= now_ms - last_ms + SKEW_MS_MAX;
             propose(proposer, Maintenance::EndSetback { began, has_skipped }).await?;
         }
     }
@@ -66,10 +62,10 @@ pub(super) async fn end_reached(
 
 /// Takes this node's clock to be right: moves log time back to it, and ends all setbacks.
 pub(crate) async fn confirm(proposer: &Proposer) -> Result<(), Error> {
-    begin(proposer, &|_| true).await?;
+    begin(proposer, 0, &|_| true).await?;
     if proposer.cx.log_time_ahead_ms()?.is_none() {
         for (began, record) in open(&proposer.cx)? {
-            let has_skipped = record.setback.log_ms <= proposer.cx.clock.wall_ms();
+            let has_skipped = record.setback.former_ms <= proposer.cx.clock.wall_ms();
             propose(proposer, Maintenance::EndSetback { began, has_skipped }).await?;
         }
     }
@@ -82,10 +78,35 @@ fn open(cx: &Context) -> Result<Vec<(LogIndex, SetbackRecord)>, Error> {
     Ok(setbacks)
 }
 
-fn covers(record: &SetbackRecord, log_ms: u64, clock_ms: u64) -> bool {
-    record.stood_at_ms == log_ms
-        && record.setback.right_until_ms <= clock_ms
-        && log_ms.min(clock_ms + REPEATED_MS_MAX / 2) <= record.setback.repeated_until_ms
+/// Returns the setback from `former_ms` to `clock_ms`, unless it is small or an open one covers it.
+fn unrecorded(
+    cx: &Context,
+    log_ms: u64,
+    former_ms: u64,
+    clock_ms: u64,
+) -> Result<Option<Setback>, Error> {
+    // A clock that is likely to be the wrong one casts no doubt on the times of the others.
+    let margin_ms = if cx.clock.is_unfit() { 0 } else { REPEATED_MS_MAX };
+    let needed_ms = log_ms.min(clock_ms + margin_ms / 2);
+    let covers = |it: &Setback| {
+        it.former_ms.abs_diff(former_ms) <= LOG_TIME_AHEAD_MS_MAX
+            && !is_ahead(it.clock_ms, clock_ms)
+            && (needed_ms <= it.repeated_until_ms || !is_ahead(needed_ms, clock_ms))
+    };
+    if !is_ahead(former_ms, clock_ms) || open(cx)?.iter().any(|(_, it)| covers(&it.setback)) {
+        return Ok(None);
+    }
+    let (changes_from_ms, repeated_from_ms, repeated_until_ms) = if is_ahead(log_ms, clock_ms) {
+        (log_ms, catalog::last_right_time(cx.view(), clock_ms)?, log_ms.min(clock_ms + margin_ms))
+    } else {
+        // No recorded time is repeated, and the clock may have dated changes already.
+        (clock_ms.saturating_sub(LOG_TIME_AHEAD_MS_MAX), 0, 0)
+    };
+    Ok(Some(Setback { former_ms, clock_ms, changes_from_ms, repeated_from_ms, repeated_until_ms }))
+}
+
+fn is_ahead(time_ms: u64, clock_ms: u64) -> bool {
+    LOG_TIME_AHEAD_MS_MAX < time_ms.saturating_sub(clock_ms)
 }
 
 async fn propose(proposer: &Proposer, command: Maintenance) -> Result<(), Error> {

@@ -278,7 +278,7 @@ fn maintenance(command: &Maintenance, name_of: TableNames<'_>) -> String {
             format!("rewind log time by {} ms", it.from_ms.saturating_sub(it.to_ms))
         }
         Maintenance::BeginSetback(it) => {
-            format!("the clock is {} ms behind log time", it.log_ms.saturating_sub(it.clock_ms))
+            format!("begin a clock setback of {} ms", it.former_ms.saturating_sub(it.clock_ms))
         }
         Maintenance::EndSetback { began, .. } => format!("end the clock setback of entry {began}"),
         Maintenance::EnforceRetention { .. } | Maintenance::EnforceRetentionAt { .. } => {

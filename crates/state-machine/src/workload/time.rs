@@ -29,10 +29,13 @@ impl Workload {
             }
             1 => {
                 self.now_ms = clock_ms;
-                let right_until_ms = catalog::last_right_time(view, clock_ms)?;
-                let setback =
-                    Setback { log_ms, clock_ms, right_until_ms, repeated_until_ms: log_ms };
-                Maintenance::BeginSetback(setback)
+                Maintenance::BeginSetback(Setback {
+                    former_ms: log_ms,
+                    clock_ms,
+                    changes_from_ms: log_ms,
+                    repeated_from_ms: catalog::last_right_time(view, clock_ms)?,
+                    repeated_until_ms: log_ms,
+                })
             }
             2 => {
                 let Some((began, _)) = catalog::setbacks(view)?.pop() else { return Ok(None) };

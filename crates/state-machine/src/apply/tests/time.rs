@@ -33,9 +33,15 @@ fn refused(fault: DefinitionFault) -> Outcome {
 /// Sets the clock back. Returns the entry that records it.
 fn set_back(machine: &mut Machine, clock_ms: u64) -> LogIndex {
     let log_ms = catalog::clock(&machine.store).expect("reads");
-    let right_until_ms = catalog::last_right_time(&machine.store, clock_ms).expect("reads");
+    let repeated_from_ms = catalog::last_right_time(&machine.store, clock_ms).expect("reads");
     machine.now_ms = clock_ms;
-    let setback = Setback { log_ms, clock_ms, right_until_ms, repeated_until_ms: log_ms };
+    let setback = Setback {
+        former_ms: log_ms,
+        clock_ms,
+        changes_from_ms: log_ms,
+        repeated_from_ms,
+        repeated_until_ms: log_ms,
+    };
     maintain(machine, Maintenance::BeginSetback(setback));
     machine.last()
 }
@@ -117,7 +123,7 @@ fn the_times_after_a_rewind_are_known_unless_the_clock_skips_back_to_the_former_
         machine.now_ms = HOUR_MS;
         let table = machine.register("t");
         let began = rewind(&mut machine, 5_000);
-        assert_eq!(uncertain(&machine, table, [6_000, HOUR_MS]), [false, true]);
+        assert_eq!(uncertain(&machine, table, [6_000, HOUR_MS, 2 * HOUR_MS]), [false, true, false]);
         machine.now_ms = HOUR_MS + 9_000;
         maintain(&mut machine, Maintenance::EndSetback { began, has_skipped });
         let times = [6_000, HOUR_MS, machine.now_ms];
@@ -132,9 +138,11 @@ fn a_setback_from_before_a_rewind_is_not_recorded_after_it() {
     let mut machine = machine();
     machine.now_ms = HOUR_MS;
     machine.register("t");
+    set_back(&mut machine, 5_000);
+    let late = catalog::setbacks(&machine.store).expect("reads")[0].1.setback;
     rewind(&mut machine, 5_000);
     let setbacks = catalog::setbacks(&machine.store).expect("reads");
-    maintain(&mut machine, Maintenance::BeginSetback(setbacks[0].1.setback));
+    maintain(&mut machine, Maintenance::BeginSetback(late));
     assert_eq!(catalog::setbacks(&machine.store).expect("reads"), setbacks);
 }
 
