@@ -88,7 +88,7 @@ def has_logged(node, words):
 
 
 def was_rewound(node):
-    return has_logged(node, "rewind")
+    return has_logged(node, "rewind log time")
 
 
 def test_quick_a_single_node_that_starts_ahead_deletes_nothing_and_recovers(serve, clock):
