@@ -335,8 +335,8 @@ def test_times_stay_unknown_when_a_clock_was_behind_but_not_behind_log_time(serv
     time.sleep(REWIND_SECONDS)
     before = now()
     clock.set(-8 * HOUR)
-    node.sql("INSERT INTO t VALUES (1)")
     wait_for(lambda: has_logged(node, "begin a clock setback"))
+    node.sql("INSERT INTO t VALUES (1)")
     clock.set(0)
     assert_known_from_now(node, 1)
     assert_unknown(node, place, [before])
@@ -358,6 +358,56 @@ def test_a_backup_from_before_a_jump_vouches_for_its_times(serve, clock, tmp_pat
     node.cli("backup", "restore", place, "--table", "t", "--as", "back", "--to", before)
     assert node.rows("SELECT id FROM back") == [(1,)]
     assert node.rows("SELECT count(*) FROM t AS OF TIMESTAMP '9999-01-01'") == [(2,)]
+
+
+@pytest.mark.parametrize("seconds", [HOUR, 0])
+def test_a_backup_with_a_wrong_time_restores_the_times_before_it(serve, clock, tmp_path, seconds):
+    place = str(tmp_path / "backups")
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)")
+    node.cli("backup", "create", place)
+    node.sql("INSERT INTO t VALUES (1)")
+    before = now()
+    node.sql("INSERT INTO t VALUES (2)")
+    clock.set(HOUR)
+    node.sql("ALTER SYSTEM CONFIRM CLOCK", "INSERT INTO t VALUES (3)")
+    clock.set(seconds)
+    wait_for(lambda: has_logged(node, "begin a clock setback"), seconds == 0)
+    node.cli("backup", "create", place)
+    clock.set(0)
+    node.sql("ALTER SYSTEM CONFIRM CLOCK")
+    node.cli("backup", "create", place)
+    node.cli("backup", "restore", place, "--table", "t", "--as", "back", "--to", before)
+    assert node.rows("SELECT id FROM back") == [(1,)]
+
+
+def test_a_clock_that_is_behind_for_a_moment_dates_no_change_too_early(serve, clock):
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)")
+    before = now()
+    time.sleep(2 * REWIND_SECONDS)
+    clock.set(-HOUR)
+    node.sql("INSERT INTO t VALUES (1)")
+    clock.set(0)
+    ended = node.attempt("sql", f"SELECT count(*) AS n FROM t AS OF TIMESTAMP '{before}'")
+    # The leader may have seen the wrong time.
+    is_refused = "a clock was wrong" in ended.stdout + ended.stderr
+    assert is_refused or json.loads(ended.stdout)["rows"] == [{"n": 0}]
+
+
+def test_a_wrong_confirmation_leaves_its_times_unknown(serve, clock, tmp_path):
+    place = str(tmp_path / "backups")
+    node = serve(prefix=clock.prefix)
+    node.sql("CREATE TABLE t (id int)")
+    node.cli("backup", "create", place)
+    before = now()
+    node.sql("INSERT INTO t VALUES (1)")
+    clock.set(-HOUR)
+    node.sql("ALTER SYSTEM CONFIRM CLOCK", "INSERT INTO t VALUES (2)")
+    clock.set(0)
+    restart(node)
+    assert_known_from_now(node, 2)
+    assert_unknown(node, place, [before])
 
 
 def test_a_rewind_to_a_clock_that_was_wrong_leaves_its_times_unknown(serve, clock, tmp_path):

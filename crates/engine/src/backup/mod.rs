@@ -37,6 +37,7 @@ mod repository;
 mod restore;
 mod staging;
 mod state;
+mod times;
 mod verify;
 
 pub use discard::Discarded;

@@ -8,7 +8,6 @@ use alluvium_materialize::{FileContext, SortCache, file_key, storage_digest};
 use alluvium_state_machine::record::{FileContent, FileState};
 use alluvium_state_machine::{MetaStore as _, View, catalog};
 use alluvium_storage::{Bucket, VerifiedFile};
-use alluvium_types::limits::LOG_TIME_AHEAD_MS_MAX;
 use alluvium_types::{Attest, AttestOutcome, BucketPlace, ErrorKind, FileId, LogIndex, SequenceId};
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -22,6 +21,7 @@ use super::overlay::Overlay;
 use super::repository::{Repository, retrying};
 use super::staging::Staging;
 use super::state::State;
+use super::times::{covering_time, time_is_unknown};
 use super::{RestorePoint, Restored, fault, fault_with_hint};
 use crate::config::Config;
 use crate::error::Error;
@@ -84,30 +84,35 @@ pub(super) async fn run(
 ) -> Result<Built, Error> {
     check_segment_bytes(config)?;
     let repository = Repository::open(config.machine.as_ref(), place)?;
-    let plan = plan(&repository, to, config.machine.clock().wall_ms()).await?;
+    let names = repository.some_names().await?;
     let staging = Staging::begin(&config.data_dir, matches!(target, Target::Bucket(_)))?;
-    if let RestorePoint::Time(time_ms) = to {
-        Box::pin(check_time_is_known(&repository, &plan, time_ms, &staging)).await?;
-    }
+    let covering = match to {
+        RestorePoint::Newest => names.last(),
+        RestorePoint::Index(index) => names.iter().find(|name| index <= name.index),
+        RestorePoint::Time(time_ms) => {
+            let now_ms = config.machine.clock().wall_ms();
+            Box::pin(covering_time(&repository, &names, time_ms, now_ms, &staging)).await?
+        }
+    };
+    let plan = plan(&repository, &names, covering, to).await?;
     let built = Box::pin(build(config, &repository, &plan, &staging, target)).await?;
     blocking(move || staging.publish()).await?;
     Ok(built)
 }
 
-async fn plan(repository: &Repository, to: RestorePoint, now_ms: u64) -> Result<Plan, Error> {
-    let names = repository.some_names().await?;
+async fn plan(
+    repository: &Repository,
+    names: &[ManifestName],
+    covering: Option<&ManifestName>,
+    to: RestorePoint,
+) -> Result<Plan, Error> {
     let uncovered = |message| fault_with_hint(ErrorKind::OutOfRange, message, LIST_HINT);
-    let covering = match to {
-        RestorePoint::Newest => names.last(),
-        RestorePoint::Index(index) => names.iter().find(|name| index <= name.index),
-        RestorePoint::Time(time_ms) => first_since(&names, time_ms, now_ms),
-    };
     let Some(covering) = covering else {
         return Err(uncovered("the restore point is after the newest backup".to_owned()));
     };
     let manifest = match to {
         RestorePoint::Newest | RestorePoint::Time(_) => repository.manifest(covering).await?,
-        RestorePoint::Index(_) => manifest_at(repository, &names, covering).await?,
+        RestorePoint::Index(_) => manifest_at(repository, names, covering).await?,
     };
     let is_exact = match to {
         RestorePoint::Newest => true,
@@ -119,7 +124,7 @@ async fn plan(repository: &Repository, to: RestorePoint, now_ms: u64) -> Result<
     }
     let after = manifest.log.as_ref().map(|log| log.after);
     if let Some(base) = names.iter().find(|name| Some(name.index.0) == after) {
-        let base = manifest_at(repository, &names, base).await?;
+        let base = manifest_at(repository, names, base).await?;
         return Ok(Plan { base, next: Some(manifest), to });
     }
     Err(uncovered(match names.iter().rfind(|name| name.index.0 < manifest.index) {
@@ -131,56 +136,6 @@ async fn plan(repository: &Repository, to: RestorePoint, now_ms: u64) -> Result<
             format!("the restore point is before the oldest backup, at index {}", manifest.index)
         }
     }))
-}
-
-/// Returns the first backup from a time on. One whose time is in the future, or after that of a
-/// later backup, was made while a clock was ahead, and is skipped.
-fn first_since(names: &[ManifestName], time_ms: u64, now_ms: u64) -> Option<&ManifestName> {
-    let (mut first, mut next_ms) = (None, now_ms);
-    for name in names.iter().rev() {
-        if name.time_ms <= next_ms.saturating_add(LOG_TIME_AHEAD_MS_MAX) {
-            next_ms = next_ms.min(name.time_ms);
-            first = Some(name).filter(|it| time_ms <= it.time_ms).or(first);
-        }
-    }
-    first
-}
-
-fn time_is_unknown() -> Error {
-    let message =
-        "a clock was wrong, so the times of the changes around the restore point are unknown";
-    fault_with_hint(ErrorKind::OutOfRange, message.to_owned(), "give a log index with --to")
-}
-
-/// Fails for a time that a setback has made unknown. The newest intact backup has all of them, also
-/// those that came after the restore point.
-async fn check_time_is_known(
-    repository: &Repository,
-    plan: &Plan,
-    time_ms: u64,
-    staging: &Staging,
-) -> Result<(), Error> {
-    let covering = plan.next.as_ref().unwrap_or(&plan.base);
-    for name in repository.names().await?.iter().rev() {
-        let Some(manifest) = repository.intact_manifest(name).await? else { continue };
-        let state = match State::load(repository, &manifest, &staging.scratch()).await {
-            Err(error) if error.kind() == ErrorKind::Corrupt => {
-                tracing::warn!("skipping a backup: {error}");
-                continue;
-            }
-            loaded => loaded?,
-        };
-        let mut setbacks = catalog::setbacks(state.store.as_ref())?;
-        // A backup from before a wrong time shows that nothing else had changed until then.
-        setbacks.retain(|(began, it)| {
-            began.0 <= covering.index || it.setback.clock_ms < covering.time_ms
-        });
-        if setbacks.iter().any(|(_, it)| it.uncertain_at(time_ms, manifest.time_ms).is_some()) {
-            return Err(time_is_unknown());
-        }
-        break;
-    }
-    Ok(())
 }
 
 /// Returns the first intact manifest with the index of `first`. All of them have the same state.

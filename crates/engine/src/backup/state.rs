@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use alluvium_metastore::{OpenOptions, RocksStore};
 use alluvium_raft::OfflineLog;
-use alluvium_state_machine::MetaStore as _;
+use alluvium_state_machine::{MetaStore as _, catalog};
 use alluvium_types::limits::LOG_TIME_AHEAD_MS_MAX;
 use alluvium_types::{Attest, Command, Entry, EntryKind, ErrorKind, LogIndex, Maintenance};
 use alluvium_wal::limits::{MIB, SEGMENT_BYTES_MIN};
@@ -48,6 +48,8 @@ pub(super) struct Landmarks {
     pub(super) attests: Vec<(LogIndex, Attest)>,
     /// Each entry that advanced the log time, with that time.
     times: Vec<(LogIndex, u64)>,
+    /// The log time before the first entry.
+    base_ms: u64,
 }
 
 pub(super) fn scratch_error(path: &Path, source: io::Error) -> Error {
@@ -134,7 +136,8 @@ impl State {
         // Nothing reads the tag of a purged entry here.
         let upto = Position { index: *after, tag: 0 };
         handle.append_durable(vec![Operation::Purge { stream: STREAM, upto }]).await?;
-        let mut landmarks = Landmarks::default();
+        let base_ms = catalog::clock(self.store.as_ref())?;
+        let mut landmarks = Landmarks { base_ms, ..Landmarks::default() };
         for chunk in chunks {
             let what = "log entries";
             let records = decode_records(repository.get(chunk, what).await?);
@@ -163,7 +166,8 @@ impl Landmarks {
     pub(super) fn index_at(&self, time_ms: u64, last: LogIndex, now_ms: u64) -> Option<LogIndex> {
         let later = self.times.iter().find(|(_, at_ms)| time_ms < *at_ms);
         let is_ahead = later.is_some_and(|it| LOG_TIME_AHEAD_MS_MAX < it.1.saturating_sub(now_ms));
-        (!is_ahead).then(|| later.map_or(last, |(index, _)| LogIndex(index.0 - 1)))
+        let is_before = time_ms < self.base_ms && self.times.first() == later;
+        (!is_ahead && !is_before).then(|| later.map_or(last, |(index, _)| LogIndex(index.0 - 1)))
     }
 
     fn add(&mut self, index: LogIndex, entry: &Entry) -> Result<(), Error> {

@@ -88,6 +88,8 @@ struct State {
     read_at_ns: u64,
     /// Whether the jump that is waiting was there at the start.
     is_since_start: bool,
+    /// No stamp is earlier.
+    held_ms: u64,
 }
 
 impl NodeClock {
@@ -111,6 +113,7 @@ impl NodeClock {
                 jumped_ms: last.map_or(0, Trust::jumped_ms),
                 read_at_ns,
                 is_since_start,
+                held_ms: 0,
             }),
             may_stamp: AtomicBool::new(!awaits_comparison),
             machine,
@@ -123,10 +126,16 @@ impl NodeClock {
         majority.map_or_else(|| self.unconfirmed_ms(), |it| self.corrected(it).0)
     }
 
-    /// Returns the time for a log entry, where one that is too early does no harm.
+    /// Returns the time for a log entry. It follows a step back only with [`Self::hold_stamps`].
     pub(crate) fn stamp_ms(&self) -> u64 {
-        let majority = self.state().majority;
-        majority.map_or_else(|| self.unconfirmed_ms(), |it| self.corrected(it).1)
+        let earliest_ms = self.earliest_ms();
+        earliest_ms.max(self.state().held_ms)
+    }
+
+    /// Keeps stamps from going back until the next check, which can record that as a setback.
+    pub(crate) fn hold_stamps(&self) {
+        let earliest_ms = self.earliest_ms();
+        self.state().held_ms = earliest_ms;
     }
 
     pub(crate) fn monotonic_ns(&self) -> u64 {
@@ -140,8 +149,8 @@ impl NodeClock {
 
     /// Returns a time that has certainly passed.
     pub(crate) fn trusted_ms(&self) -> u64 {
-        let stamp_ms = self.stamp_ms();
-        stamp_ms.min(self.trust().trusted_ms)
+        let earliest_ms = self.earliest_ms();
+        earliest_ms.min(self.trust().trusted_ms)
     }
 
     /// Returns the time since a recorded one; `None` if a clock that was ahead has recorded it.
@@ -206,6 +215,7 @@ impl NodeClock {
         };
         let readings = || others.iter().map(|(_, it)| it.at(at_ns));
         let mut state = self.state();
+        state.held_ms = 0;
         if usize::from(votes) < voters {
             state.jumped_ms = 0;
         }
@@ -237,7 +247,14 @@ impl NodeClock {
         let mut state = self.state();
         state.read_at_ns = self.machine.monotonic_ns();
         (state.trust, state.majority) = (Trust::at(self.machine.wall_ms()), None);
+        state.held_ms = 0;
         self.steady.follow();
+    }
+
+    /// Returns the time, and of two candidates the earlier one.
+    fn earliest_ms(&self) -> u64 {
+        let majority = self.state().majority;
+        majority.map_or_else(|| self.unconfirmed_ms(), |it| self.corrected(it).1)
     }
 
     /// Returns the time without a majority. A jump ahead holds at once as far as it is trusted, as

@@ -77,6 +77,7 @@ impl ClockCheck {
 
     /// Records setbacks, rewinds log time and saves the trusted time, as far as each is needed.
     pub(crate) async fn correct(&mut self) {
+        self.membership.cx.clock.hold_stamps();
         let corrected = async {
             // First too, because the end of a setback may carry a jump into the log.
             self.save().await?;

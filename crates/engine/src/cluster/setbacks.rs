@@ -17,7 +17,7 @@ const REPEATED_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
 
 /// Records that this node's clock is behind log time or a time that it has `shown_ms`, if it is.
 /// Moves log time back to it if the node `may_rewind` from there.
-pub(super) async fn begin(
+pub(crate) async fn begin(
     proposer: &Proposer,
     shown_ms: u64,
     may_rewind: &(dyn Fn(u64) -> bool + Sync),
@@ -54,18 +54,6 @@ pub(super) async fn end_reached(
             let is_reading = changes_from_ms < last_ms && last_ms < former_ms;
             let has_skipped =
                 !is_reading || former_ms.saturating_sub(clock_ms) <= now_ms - last_ms + SKEW_MS_MAX;
-            propose(proposer, Maintenance::EndSetback { began, has_skipped }).await?;
-        }
-    }
-    Ok(())
-}
-
-/// Takes this node's clock to be right: moves log time back to it, and ends all setbacks.
-pub(crate) async fn confirm(proposer: &Proposer) -> Result<(), Error> {
-    begin(proposer, 0, &|_| true).await?;
-    if proposer.cx.log_time_ahead_ms()?.is_none() {
-        for (began, record) in open(&proposer.cx)? {
-            let has_skipped = record.setback.former_ms <= proposer.cx.clock.wall_ms();
             propose(proposer, Maintenance::EndSetback { began, has_skipped }).await?;
         }
     }

@@ -166,7 +166,7 @@ impl SqlExecutor {
             return Err(alluvium_query::Error::refused("55000", message.to_owned()).into());
         }
         self.cx.clock.confirm();
-        setbacks::confirm(&self.proposer.as_system()).await?;
+        setbacks::begin(&self.proposer.as_system(), 0, &|_| true).await?;
         Ok(Written { index: self.cx.applied(), count: 1 })
     }
 
