@@ -12,7 +12,7 @@ pub struct SetbackRecord {
     /// What the leader saw. A rewind shortens its periods.
     pub setback: Setback,
     /// The end of the times from [`Setback::changes_from_ms`] on that the clock has skipped; `None`
-    /// until it has reached the former time or was confirmed.
+    /// until it has reached the former time.
     pub skipped_until_ms: Option<u64>,
 }
 
