@@ -395,6 +395,16 @@ def test_a_clock_that_is_behind_for_a_moment_dates_no_change_too_early(serve, cl
     assert is_refused or json.loads(ended.stdout)["rows"] == [{"n": 0}]
 
 
+def test_a_setback_is_recorded_when_the_trusted_time_cannot_be_saved(serve, clock):
+    nodes = three_with(serve, clock)
+    nodes[0].sql("CREATE TABLE t (id int)")
+    for node in nodes:
+        (node.data / "clock").unlink(missing_ok=True)
+        (node.data / "clock" / "obstacle").mkdir(parents=True)
+    clock.set(-HOUR)
+    wait_for(lambda: has_logged(nodes[0], "begin a clock setback"))
+
+
 def test_a_wrong_confirmation_leaves_its_times_unknown(serve, clock, tmp_path):
     place = str(tmp_path / "backups")
     node = serve(prefix=clock.prefix)

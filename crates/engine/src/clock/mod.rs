@@ -251,7 +251,7 @@ impl NodeClock {
         self.steady.follow();
     }
 
-    /// Returns the time, and of two candidates the earlier one.
+    /// Returns [`Self::wall_ms`], but no later than a machine's clock that has just gone back.
     fn earliest_ms(&self) -> u64 {
         let majority = self.state().majority;
         majority.map_or_else(|| self.unconfirmed_ms(), |it| self.corrected(it).1)

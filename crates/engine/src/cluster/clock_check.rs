@@ -78,18 +78,15 @@ impl ClockCheck {
     /// Records setbacks, rewinds log time and saves the trusted time, as far as each is needed.
     pub(crate) async fn correct(&mut self) {
         self.membership.cx.clock.hold_stamps();
-        let corrected = async {
-            // First too, because the end of a setback may carry a jump into the log.
-            self.save().await?;
-            self.record_setbacks().await?;
-            self.save().await
-        };
-        if let Err(error) = corrected.await {
+        let is_saved = self.save().await.is_ok();
+        let recorded = self.record_setbacks(is_saved).await;
+        if let Err(error) = recorded.and(self.save().await) {
             tracing::debug!(error = error_chain(&error), "could not correct or save the time");
         }
     }
 
-    async fn record_setbacks(&mut self) -> Result<(), Error> {
+    /// The end of a setback may carry a jump into the log, so it waits until the jump `is_saved`.
+    async fn record_setbacks(&mut self, is_saved: bool) -> Result<(), Error> {
         let Membership { proposer, cx, .. } = self.membership.as_ref();
         if !cx.leads() || !cx.clock.may_stamp() {
             self.checked_ms = None;
@@ -100,7 +97,7 @@ impl ClockCheck {
         let shown_ms = self.checked_ms.unwrap_or(0).max(cx.clock.trust().trusted_ms);
         setbacks::begin(proposer, shown_ms, &|log_ms| cx.clock.may_rewind(log_ms)).await?;
         // Until the node follows a jump ahead, its stamps may still be too early.
-        if cx.clock.machine_ms() <= cx.clock.wall_ms() + SKEW_MS_MAX {
+        if is_saved && cx.clock.machine_ms() <= cx.clock.wall_ms() + SKEW_MS_MAX {
             setbacks::end_reached(proposer, last_ms, now_ms).await?;
         }
         self.checked_ms = Some(now_ms);

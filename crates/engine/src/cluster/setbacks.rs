@@ -50,10 +50,10 @@ pub(super) async fn end_reached(
     for (began, record) in open(&proposer.cx)? {
         let Setback { former_ms, clock_ms, changes_from_ms, .. } = record.setback;
         if former_ms <= now_ms {
-            // It has caught up, unless one step has gained all that it had lost.
-            let is_reading = changes_from_ms < last_ms && last_ms < former_ms;
+            // The clock was set, unless it was seen behind and has advanced by less than that.
+            let was_seen = changes_from_ms < last_ms && last_ms < former_ms;
             let has_skipped =
-                !is_reading || former_ms.saturating_sub(clock_ms) <= now_ms - last_ms + SKEW_MS_MAX;
+                !was_seen || former_ms.saturating_sub(clock_ms) <= now_ms - last_ms + SKEW_MS_MAX;
             propose(proposer, Maintenance::EndSetback { began, has_skipped }).await?;
         }
     }
