@@ -324,6 +324,36 @@ def test_times_stay_unknown_when_a_clock_that_was_behind_is_set(serve, clock, tm
     assert node.rows("SELECT id FROM back") == [(1,)]
 
 
+@pytest.mark.parametrize(("members", "seconds"), [(1, 600), (3, 600), (1, 2000)])
+def test_a_jump_of_its_size_undoes_a_setback_that_has_ended(
+    serve, clock, tmp_path, members, seconds
+):
+    place = str(tmp_path / "backups")
+    node = serve(prefix=clock.prefix) if members == 1 else three_with(serve, clock)[0]
+    node.sql("CREATE TABLE t (id int)")
+    node.cli("backup", "create", place)
+    node.sql("INSERT INTO t VALUES (1)")
+    # Small steps stand in for the ten minutes in which the clock catches up.
+    for offset in [-600, -400, -200, 0]:
+        clock.set(offset)
+        time.sleep(REWIND_SECONDS)
+    wait_for(lambda: has_logged(node, "end the clock setback"))
+    during = now()
+    node.sql("INSERT INTO t VALUES (2)")
+    query = "SELECT count(*) FROM t AS OF TIMESTAMP '{}'"
+    assert node.rows(query.format(during)) == [(1,)]
+    clock.set(seconds)
+    if members == 1:
+        node.sql("ALTER SYSTEM CONFIRM CLOCK")
+    time.sleep(2 * REWIND_SECONDS)
+    if seconds == 600:
+        assert_unknown(node, place, [during])
+    else:
+        assert node.rows(query.format(during)) == [(1,)]
+    later = datetime.fromtimestamp(time.time() + seconds, UTC).isoformat()
+    assert node.rows(query.format(later)) == [(2,)]
+
+
 def test_times_stay_unknown_when_a_clock_was_behind_but_not_behind_log_time(serve, clock, tmp_path):
     place = str(tmp_path / "backups")
     clock.set(-10 * HOUR)

@@ -29,7 +29,7 @@ pub(crate) struct Reading {
 
 impl Reading {
     /// Returns what that clock shows at a later monotonic time.
-    fn at(self, now_ns: u64) -> u64 {
+    pub(crate) fn at(self, now_ns: u64) -> u64 {
         self.wall_ms.saturating_add(now_ns.saturating_sub(self.at_ns) / 1_000_000)
     }
 }

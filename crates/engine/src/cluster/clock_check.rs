@@ -10,7 +10,7 @@ use futures::future::join_all;
 use crate::clock::trust::Trust;
 use crate::clock::{Doubt, NodeClock, Reading, SKEW_MS_MAX};
 use crate::cluster::membership::Membership;
-use crate::cluster::setbacks;
+use crate::cluster::setbacks::{self, Jump};
 use crate::config::Config;
 use crate::error::{Error, error_chain};
 use crate::runtime::blocking::blocking;
@@ -54,12 +54,17 @@ pub(crate) struct ClockCheck {
     saved: Option<Trust>,
     /// The time of the last check, while this node leads.
     checked_ms: Option<u64>,
+    /// The last reading since the node may stamp, whether or not it leads.
+    reading: Option<Reading>,
+    /// The last jump ahead, until this node has compared it with the setbacks as the leader.
+    jump: Option<Jump>,
     membership: Arc<Membership>,
 }
 
 impl ClockCheck {
     pub(crate) fn new(membership: Arc<Membership>) -> Self {
-        Self { saved: read_saved(&membership.cx.dir), checked_ms: None, membership }
+        let saved = read_saved(&membership.cx.dir);
+        Self { saved, checked_ms: None, reading: None, jump: None, membership }
     }
 
     /// Checks for as long as it is awaited.
@@ -78,11 +83,20 @@ impl ClockCheck {
     /// Records setbacks, rewinds log time and saves the trusted time, as far as each is needed.
     pub(crate) async fn correct(&mut self) {
         self.membership.cx.clock.hold_stamps();
+        self.watch_for_jump();
         let is_saved = self.save().await.is_ok();
         let recorded = self.record_setbacks(is_saved).await;
         if let Err(error) = recorded.and(self.save().await) {
             tracing::debug!(error = error_chain(&error), "could not correct or save the time");
         }
+    }
+
+    fn watch_for_jump(&mut self) {
+        let clock = &self.membership.cx.clock;
+        let now = Reading { wall_ms: clock.wall_ms(), at_ns: clock.monotonic_ns() };
+        let expected_ms = self.reading.map(|it| it.at(now.at_ns));
+        self.jump = expected_ms.and_then(|it| Jump::between(it, now.wall_ms)).or(self.jump);
+        self.reading = clock.may_stamp().then_some(now);
     }
 
     /// The end of a setback may carry a jump into the log, so it waits until the jump `is_saved`.
@@ -98,6 +112,10 @@ impl ClockCheck {
         setbacks::begin(proposer, shown_ms, &|log_ms| cx.clock.may_rewind(log_ms)).await?;
         // Until the node follows a jump ahead, its stamps may still be too early.
         if is_saved && cx.clock.machine_ms() <= cx.clock.wall_ms() + SKEW_MS_MAX {
+            if let Some(jump) = self.jump {
+                setbacks::reopen_undone(proposer, jump).await?;
+                self.jump = None;
+            }
             setbacks::end_reached(proposer, last_ms, now_ms).await?;
         }
         self.checked_ms = Some(now_ms);

@@ -15,6 +15,30 @@ use crate::log::proposer::Proposer;
 /// bound, a clock that was reset by years does not hide all history.
 const REPEATED_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
 
+/// The shortest jump that can undo a setback which has ended. A shorter one is more likely a pause
+/// of the machine, and would hide all history since the setback.
+const JUMP_MS_MIN: u64 = 5 * 60 * 1_000;
+
+/// A step ahead that a running node has seen.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Jump {
+    from_ms: u64,
+    by_ms: u64,
+}
+
+impl Jump {
+    pub(super) fn between(from_ms: u64, to_ms: u64) -> Option<Self> {
+        let by_ms = to_ms.saturating_sub(from_ms);
+        (JUMP_MS_MIN <= by_ms).then_some(Self { from_ms, by_ms })
+    }
+
+    /// The sizes may differ by a tenth: a setback across a restart looks shorter than it was.
+    fn undoes(self, setback: &Setback) -> bool {
+        let size_ms = setback.former_ms.saturating_sub(setback.clock_ms);
+        setback.former_ms <= self.from_ms && self.by_ms.abs_diff(size_ms) <= size_ms / 10
+    }
+}
+
 /// Records that this node's clock is behind log time or a time that it has `shown_ms`, if it is.
 /// Moves log time back to it if the node `may_rewind` from there.
 pub(crate) async fn begin(
@@ -39,6 +63,22 @@ pub(crate) async fn begin(
             return Ok(());
         }
     }
+}
+
+/// Begins again the setbacks that had ended before a `jump` of their size: the clock may have been
+/// behind all along. [`end_reached`] then ends them as skipped.
+pub(super) async fn reopen_undone(proposer: &Proposer, jump: Jump) -> Result<(), Error> {
+    let records = catalog::setbacks(proposer.cx.view())?;
+    let had_ended = |setback: &Setback| {
+        let mut copies = records.iter().filter(|(_, it)| it.setback == *setback);
+        copies.all(|(_, it)| it.skipped_until_ms.is_some_and(|end_ms| end_ms <= jump.from_ms))
+    };
+    for (_, SetbackRecord { setback, .. }) in &records {
+        if jump.undoes(setback) && had_ended(setback) {
+            propose(proposer, Maintenance::BeginSetback(*setback)).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Ends the setbacks whose former time the clock has reached, on its way from `last_ms` to `now_ms`.
