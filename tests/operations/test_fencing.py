@@ -201,5 +201,7 @@ def test_a_statement_does_not_commit_after_its_lock_was_taken(cluster):
             holder.execute("INSERT INTO t VALUES ('holder')")
         finally:
             paused.process.send_signal(signal.SIGCONT)
+        # Until the node has reconnected to the leader, the outcome of a commit can be unknown.
+        paused.sql("CREATE TABLE reconnected (n int)")
     assert failed.value.sqlstate == "08006"
     assert first.rows("SELECT loader FROM t") == [("holder",)]
