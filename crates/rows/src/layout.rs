@@ -22,6 +22,8 @@ const PREFIX_BYTES: usize = 8;
 const LENGTH_BYTES: usize = 8;
 const STORED: i64 = -1;
 const VIEW_BYTES: u64 = 16;
+/// What a value of the type `Null` counts as.
+const NULL_BYTES: u64 = 8;
 
 /// One encapsulated message.
 pub(crate) struct Frame {
@@ -101,14 +103,21 @@ pub(crate) fn check(
         length_max: total.saturating_mul(8),
         at: Position::default(),
     };
+    let mut needed = total;
     for field in schema.fields() {
-        let top_level = walk.field(field)?;
+        let top_level = if field.data_type().is_null() {
+            // Its values take memory once they have a type.
+            needed = needed.saturating_add(rows.saturating_mul(NULL_BYTES));
+            walk.nulls()?
+        } else {
+            walk.field(field)?
+        };
         if top_level != rows {
             return Err(StreamFault::Length);
         }
     }
     walk.finish()?;
-    Ok(total)
+    Ok(needed)
 }
 
 fn codec(batch: &ipc::RecordBatch<'_>) -> Result<Option<ipc::CompressionType>, StreamFault> {
@@ -207,6 +216,13 @@ impl Walk {
             other => self.whole_buffer(other.primitive_width().map_or(1, |width| width as u64))?,
         }
         Ok(length)
+    }
+
+    /// Consumes the node of a column without a type, which has no buffers.
+    fn nulls(&mut self) -> Result<u64, StreamFault> {
+        let (length, nulls) = *self.nodes.get(self.at.node).ok_or(StreamFault::Layout)?;
+        self.at.node += 1;
+        u64::try_from(length).ok().filter(|_| length == nulls).ok_or(StreamFault::Bounds)
     }
 
     fn views(&mut self) -> Result<(), StreamFault> {

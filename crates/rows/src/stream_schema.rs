@@ -1,12 +1,12 @@
 //! Reads the schema message of a client's stream. Arrow's own conversion panics on corrupt input.
 //!
-//! It accepts only the types of columns. A dictionary is at the top level, and has values without
-//! children.
+//! It accepts only the types of columns, and those that convert to one. A dictionary is at the top
+//! level, and has values without children.
 
 use std::sync::Arc;
 
 use alluvium_types::limits::{COLUMNS_MAX, NESTING_MAX};
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
+use arrow::datatypes::{DataType, Field, IntervalUnit, Schema, SchemaRef, TimeUnit};
 use arrow::ipc;
 
 use crate::error::StreamFault;
@@ -106,6 +106,8 @@ fn read_field(field: &ipc::Field<'_>, depth: usize) -> Result<Field, StreamFault
         }
         // No column has this type, but a list of it converts to a vector.
         ipc::Type::FloatingPoint if depth == 2 && is_half(field) => DataType::Float16,
+        // It has no bytes, so only the limit on rows bounds its length.
+        ipc::Type::Null if depth == 1 && field.dictionary().is_none() => DataType::Null,
         ipc::Type::Struct_ => {
             let nested = children(field, depth)?;
             if nested.is_empty() || COLUMNS_MAX < nested.len() {
@@ -164,6 +166,11 @@ fn scalar(field: &ipc::Field<'_>) -> Option<DataType> {
             DataType::Timestamp(unit(timestamp.unit())?, timestamp.timezone().map(Arc::from))
         }
         ipc::Type::Duration => DataType::Duration(unit(field.type_as_duration()?.unit())?),
+        ipc::Type::Interval
+            if field.type_as_interval()?.unit() == ipc::IntervalUnit::MONTH_DAY_NANO =>
+        {
+            DataType::Interval(IntervalUnit::MonthDayNano)
+        }
         ipc::Type::Decimal => decimal(field.type_as_decimal()?)?,
         _ => return None,
     })

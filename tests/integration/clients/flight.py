@@ -36,6 +36,7 @@ def statements_run(cursor):
     expect(answers(cursor, "SELECT id FROM people WHERE name = $1", ("O'Neil",)), [(1,)])
     expect(answers(cursor, "SELECT id FROM people WHERE name = ANY($1)", (["O'Neil", "x"],)), [(1,)])
     expect(answers(cursor, "SELECT id FROM people WHERE name = $1", ("x",)), [])
+    expect(answers(cursor, "SELECT id FROM people WHERE name = coalesce($1, name)", (None,)), [(1,)])
     cursor.executemany("INSERT INTO people (id, name) VALUES ($1, $2)", [(2, "a"), (3, None)])
     expect(answers(cursor, "SELECT id, name FROM people WHERE id > 1 ORDER BY id"), [(2, "a"), (3, None)])
     twice = [(4, "b"), (None, "no key")]

@@ -202,9 +202,20 @@ fn bytes_behind_the_end_and_unsupported_types_are_refused() {
     let bytes = stream(&[wide(1, 1)], None);
     let longer = Bytes::from([&bytes[..], b"more"].concat());
     assert!(decode(&longer).expect_err("more").to_string().contains("after the end"));
-    let nulls = column("nothing", Arc::new(arrow::array::NullArray::new(3)));
-    let error = decode(&stream(&[nulls], None)).expect_err("no such type").to_string();
-    assert!(error.contains("\"nothing\""), "{error}");
+    let months = column("months", Arc::new(arrow::array::IntervalYearMonthArray::from(vec![3])));
+    let error = decode(&stream(&[months], None)).expect_err("no such type").to_string();
+    assert!(error.contains("\"months\""), "{error}");
+}
+
+#[test]
+fn a_column_without_a_type_is_read_and_counts_towards_the_memory() {
+    let nulls = column("nothing", Arc::new(arrow::array::NullArray::new(100_000)));
+    let bytes = stream(std::slice::from_ref(&nulls), None);
+    let within = |memory_bytes| {
+        decode_stream(&bytes, StreamLimits { memory_bytes, ..StreamLimits::standard() })
+    };
+    assert_eq!(within(1_000_000).expect("fits").1, [nulls]);
+    assert!(within(100_000).expect_err("too large").to_string().contains("too large"));
 }
 
 #[test]

@@ -67,7 +67,11 @@ fn table() -> Vec<(DataType, &'static str, DataType)> {
     let structure = |data_type: DataType| T::Struct(vec![field("x", data_type)].into());
     table.extend([
         (dictionary(T::Decimal256(40, 0)), "bad", T::Decimal256(40, 0)),
-        (dictionary(list(interval())), "bad.item", interval()),
+        (
+            dictionary(list(T::Interval(IntervalUnit::DayTime))),
+            "bad.item",
+            T::Interval(IntervalUnit::DayTime),
+        ),
         (list(interval()), "bad.item", interval()),
         (T::LargeList(shared("element", map())), "bad.item", map()),
         (structure(union()), "bad.x", union()),
