@@ -4,6 +4,7 @@
 //! they write both the same.
 
 use arrow::array::{Array as _, RecordBatch};
+use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
@@ -16,7 +17,8 @@ const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠
 pub enum EmptyString {
     /// Like NULL, as an empty field. Programs rely on this in the results of queries.
     Bare,
-    /// As `""`, so that it loads back as an empty string.
+    /// As `""`, so that it loads back as an empty string. For the same reason, text that reads as a
+    /// number is quoted, and a row of NULLs has one `""` in a column without empty values.
     Quoted,
 }
 
@@ -54,27 +56,28 @@ pub fn csv_lines(
         let texts = ArrayFormatter::try_new(column, &options).map_err(|error| (position, error))?;
         // A negative number is not a formula.
         let is_text = value_type(column.data_type()).is_string();
-        Ok((texts, column.logical_nulls(), if is_text { formulas } else { Formulas::Keep }))
+        let formulas = if is_text { formulas } else { Formulas::Keep };
+        Ok((texts, column.logical_nulls(), formulas, is_text && empty == EmptyString::Quoted))
     });
     let columns = columns.collect::<Result<Vec<_>, (usize, ArrowError)>>()?;
-    // Most readers skip a blank line, so a NULL that is alone in its row is written as `""`, except
-    // where that is a value of the column.
-    let null = match batch.columns() {
-        [only] if !has_empty_value(only.data_type()) => "\"\"",
-        _ => "",
-    };
+    // Most readers skip a blank line, and ours a row of only separators.
+    let marks_nulls = columns.len() == 1 || empty == EmptyString::Quoted;
+    let marked =
+        batch.columns().iter().position(|it| marks_nulls && !has_empty_value(it.data_type()));
     let (mut out, mut text) = (String::new(), String::new());
     for row in 0..batch.num_rows() {
-        for (position, (texts, nulls, formulas)) in columns.iter().enumerate() {
+        let is_null = |nulls: &Option<NullBuffer>| nulls.as_ref().is_some_and(|it| it.is_null(row));
+        let marked = marked.filter(|_| columns.iter().all(|(_, nulls, ..)| is_null(nulls)));
+        for (position, (texts, nulls, formulas, quotes_text)) in columns.iter().enumerate() {
             out.push_str(if position == 0 { "" } else { "," });
-            if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
-                out.push_str(null);
+            if is_null(nulls) {
+                out.push_str(if marked == Some(position) { "\"\"" } else { "" });
                 continue;
             }
             text.clear();
             texts.value(row).write(&mut text).map_err(|error| (position, error))?;
             if !text.is_empty() || empty == EmptyString::Quoted || columns.len() == 1 {
-                push_csv_field(&mut out, &text, *formulas);
+                push_field(&mut out, &text, *formulas, *quotes_text && needs_quotes_as_text(&text));
             }
         }
         out.push('\n');
@@ -84,11 +87,23 @@ pub fn csv_lines(
 
 /// Appends a value that is not NULL, in quotes if it needs them.
 pub fn push_csv_field(out: &mut String, text: &str, formulas: Formulas) {
+    push_field(out, text, formulas, false);
+}
+
+/// Returns whether a reader could take a text for a number, or for nothing.
+fn needs_quotes_as_text(text: &str) -> bool {
+    let text = text.trim();
+    text.chars().all(|it| it.is_ascii_digit() || ". '\u{a0}\u{202f}\u{2212}".contains(it))
+        || text.parse::<f64>().is_ok()
+}
+
+fn push_field(out: &mut String, text: &str, formulas: Formulas, is_quoted: bool) {
     let escapes = formulas == Formulas::Escape;
     let is_formula = escapes
         && (text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(FORMULA_STARTS));
     // Some spreadsheets also start a new cell at a semicolon or a tab.
-    let needs_quotes = text.is_empty()
+    let needs_quotes = is_quoted
+        || text.is_empty()
         || text.contains([',', '"', '\n', '\r'])
         || (escapes && text.contains([';', '\t']));
     if !is_formula && !needs_quotes {
