@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use alluvium_rows::cast::{Zone, cast, nanos_per, parse_bytes, plain_decimal};
-use alluvium_rows::formatted::canonical_text;
+use alluvium_rows::formatted::{canonical_text, format_of, json_string};
 use alluvium_stdx::memory::scaled;
 use alluvium_types::TextFormat;
 use arrow::array::{
@@ -19,6 +19,7 @@ use arrow::datatypes::{
 use chrono::{DateTime, NaiveDateTime};
 
 use crate::error::{Error, Result, datetime_overflow, invalid_text};
+use crate::library::json::construction::encoded;
 use crate::limits::RESULT_BYTES_MAX;
 use crate::types::Type;
 use crate::value::{DAY, SECOND, Value};
@@ -51,6 +52,8 @@ enum Reader {
     Timestamp(TimeUnit, Option<Zone>),
     Interval,
     Array(Box<Column>),
+    /// As a JSON object. Each field has its key.
+    Struct(Vec<(String, Column)>),
     Shape,
     Printed(Box<Column>),
 }
@@ -76,6 +79,14 @@ impl Column {
             }
             (DataType::Float32, Type::Double) => (Arc::clone(values), Reader::Real),
             (_, Type::Double) => plain(Reader::Double)?,
+            (DataType::Struct(fields), Type::Other) => {
+                let members =
+                    fields.iter().zip(values.as_struct().columns()).map(|(field, values)| {
+                        let own = Type::of(field.data_type(), format_of(field));
+                        Ok((json_string(field.name()), Self::new(values, &own, &own)?))
+                    });
+                (Arc::clone(values), Reader::Struct(members.collect::<Result<_>>()?))
+            }
             (_, Type::Unknown | Type::Text | Type::Other) => (texts()?, Reader::Text),
             (_, Type::Json) if from.format().is_some() => plain(Reader::Json(None))?,
             (_, Type::Json | Type::Jsonb) => {
@@ -159,6 +170,12 @@ impl Column {
                     return Err(Error::TooLarge);
                 }
                 Value::Array((start..end).map(|it| elements.value(it)).collect::<Result<_>>()?)
+            }
+            Reader::Struct(fields) => {
+                let member =
+                    |(key, it): &(String, Self)| Ok(format!("{key}:{}", encoded(&it.value(row)?)));
+                let members = fields.iter().map(member).collect::<Result<Vec<_>>>()?;
+                Value::Json(format!("{{{}}}", members.join(",")).into())
             }
             Reader::Printed(column) => column.value(row)?.to_string().into(),
             Reader::Shape => Value::Array(shape(&self.values, row)),

@@ -8,7 +8,7 @@ mod dates;
 mod elements;
 mod hashes;
 pub(crate) mod intervals;
-mod json;
+pub(crate) mod json;
 mod numbers;
 mod ordered_sets;
 mod patterns;

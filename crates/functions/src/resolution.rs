@@ -98,6 +98,11 @@ fn matched(overload: &'static Overload, arguments: &[Type]) -> Option<(u32, Func
         cost += match pattern {
             Pattern::AnyText => from.cast_cost(&to).unwrap_or(3 * EXPLICIT),
             Pattern::AnyShape => matches!(from, Type::Array(_)).then_some(0)?,
+            Pattern::Any
+                if matches!(signature.result, Pattern::Exact(Type::Json | Type::Jsonb)) =>
+            {
+                0
+            }
             _ => from.cast_cost(&to).filter(|_| *to.innermost() != Type::Other)?,
         };
         casts.push((from.clone(), to));

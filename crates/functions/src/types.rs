@@ -27,7 +27,7 @@ pub enum Type {
     Json,
     Jsonb,
     Array(Box<Type>),
-    /// A type that no function here takes, such as a struct.
+    /// A type that only the constructors of JSON take, such as a struct.
     Other,
 }
 

@@ -11,7 +11,7 @@ use crate::error::{Result, invalid_text};
 use crate::value::Value;
 
 pub(super) mod access;
-pub(super) mod construction;
+pub(crate) mod construction;
 pub(super) mod expansion;
 pub(super) mod modification;
 pub(super) mod paths;

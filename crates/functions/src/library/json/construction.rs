@@ -56,7 +56,7 @@ fn arguments<'c, 'a>(call: &'c Call<'a>) -> Result<&'c [Value<'a>]> {
     Ok(call)
 }
 
-fn encoded(value: &Value<'_>) -> String {
+pub(crate) fn encoded(value: &Value<'_>) -> String {
     match value {
         Value::Null => "null".to_owned(),
         Value::Boolean(value) => value.to_string(),
