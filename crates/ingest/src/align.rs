@@ -12,7 +12,7 @@ use arrow::datatypes::{DataType, SchemaRef};
 use arrow::util::display::array_value_to_string;
 
 use crate::builder::Builder;
-use crate::convert::convert;
+use crate::convert::{Failure, convert};
 use crate::files::{DataFile, Partition};
 use crate::names::{self, Positions};
 use crate::text::Fault;
@@ -157,18 +157,18 @@ impl Alignment {
         locate: impl Fn(usize) -> Location,
     ) -> Result<RecordBatch, Error> {
         let pairs = self.schema.fields.iter().zip(self.arrow.fields()).zip(&self.sources);
-        let aligned = pairs.map(|((field, arrow), source)| match source {
-            Some(Origin::Position(at)) => convert(&columns[*at], field, arrow.data_type()),
-            Some(Origin::Partition(value)) => {
-                let repeated = arrow::compute::take(value, &UInt32Array::from(vec![0; rows]), None);
-                repeated
-                    .map_err(|source| alluvium_rows::Error::Arrow { operation: "repeat", source })
-            }
-            None => Ok(new_null_array(arrow.data_type(), rows)),
+        let aligned = pairs.map(|((field, arrow), source)| {
+            let column = match source {
+                Some(Origin::Position(at)) => convert(&columns[*at], field, arrow.data_type()),
+                Some(Origin::Partition(value)) => {
+                    let positions = UInt32Array::from(vec![0; rows]);
+                    arrow::compute::take(value, &positions, None).map_err(Failure::Arrow)
+                }
+                None => Ok(new_null_array(arrow.data_type(), rows)),
+            };
+            column.map_err(|failure| unconverted(failure, field, &locate))
         });
-        let aligned = aligned.collect::<Result<Vec<_>, _>>();
-        let batch = aligned.map(|aligned| loose_batch(&self.schema, aligned, rows));
-        let batch = batch.map_err(|source| at_row(source, &locate))?;
+        let batch = loose_batch(&self.schema, aligned.collect::<Result<_, _>>()?, rows);
         alluvium_rows::conform(&batch, &self.schema).map_err(|source| {
             self.malformed(&source, &batch, &locate).unwrap_or_else(|| at_row(source, &locate))
         })
@@ -187,6 +187,20 @@ impl Alignment {
         let text = array_value_to_string(batch.column_by_name(column)?, *row).ok()?;
         Some(Fault::Invalid.at(locate(*row), field, &text))
     }
+}
+
+fn unconverted(failure: Failure, field: &Field, locate: impl Fn(usize) -> Location) -> Error {
+    let source = match failure {
+        Failure::Value { row, fault, text } => return fault.at(locate(row), field, &text),
+        Failure::Changes { row } => {
+            let expected = Box::new(field.data_type.clone());
+            alluvium_rows::Error::Inexact { column: field.name.clone(), row, expected }
+        }
+        Failure::Arrow(source) => {
+            alluvium_rows::Error::Arrow { operation: "convert a column", source }
+        }
+    };
+    at_row(source, locate)
 }
 
 fn partition_value(

@@ -129,7 +129,7 @@ impl Node {
                 DataType::Struct(fields),
             ) => {
                 if object.keys().any(|key| fields.iter().all(|field| field.name != *key)) {
-                    return Err(Fault::Invalid);
+                    return Err(Fault::NestedKey);
                 }
                 nulls.append_non_null();
                 let mut pairs = children.iter_mut().zip(fields);

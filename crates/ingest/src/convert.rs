@@ -1,77 +1,36 @@
-//! Lossless conversions of Parquet and Arrow columns.
+//! The conversion of a column of a file or frame for a column of a table.
 //!
-//! A value is converted only if converting it back gives the same value.
+//! It uses SQL's casts, and refuses a value that one would change. Only floats are rounded.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few of Arrow's types are converted")]
 
 use std::sync::Arc;
 
-use alluvium_rows::{Error, vector};
-use alluvium_types as types;
+use alluvium_types::{self as types, Field, TextFormat};
 use arrow::array::{Array, ArrayRef, AsArray as _, ListArray, StructArray, new_null_array};
+use arrow::buffer::OffsetBuffer;
 use arrow::compute::cast;
-use arrow::compute::kernels::cmp::distinct;
-use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, FieldRef, Fields};
+use arrow::datatypes::{DataType, Field as ArrowField, Fields};
 use arrow::error::ArrowError;
 
-/// Returns the type in which a table stores a column. One that has none stays as it is.
-pub(crate) fn storable(data_type: &DataType, is_nested: bool) -> DataType {
-    match data_type {
-        DataType::Null => DataType::Utf8,
-        DataType::Float16 => DataType::Float32,
-        DataType::Decimal256(digits, scale) if *digits <= DECIMAL128_MAX_PRECISION => {
-            DataType::Decimal128(*digits, *scale)
-        }
-        DataType::Dictionary(_, values) => storable(values, is_nested),
-        DataType::RunEndEncoded(_, values) => storable(values.data_type(), is_nested),
-        _ if !is_nested && vector::dimensions(data_type).is_some() => data_type.clone(),
-        DataType::List(item)
-        | DataType::LargeList(item)
-        | DataType::FixedSizeList(item, _)
-        | DataType::ListView(item)
-        | DataType::LargeListView(item) => DataType::List(storable_field(item, true)),
-        DataType::Map(entries, _) => match entries.data_type() {
-            DataType::Struct(pair) => {
-                let pair = DataType::Struct(key_and_value(pair));
-                DataType::new_list(storable(&pair, true), false)
-            }
-            _ => data_type.clone(),
-        },
-        DataType::Struct(fields) if !fields.is_empty() => {
-            DataType::Struct(fields.iter().map(|field| storable_field(field, true)).collect())
-        }
-        _ => data_type.clone(),
-    }
-}
+use crate::storable::key_and_value;
+use crate::text::Fault;
 
-pub(crate) fn storable_field(field: &Field, is_nested: bool) -> FieldRef {
-    // These types can have NULLs that their field does not declare.
-    let hides_nulls = matches!(field.data_type(), DataType::Null | DataType::RunEndEncoded(..));
-    let nullable = field.is_nullable() || hides_nulls;
-    Arc::new(Field::new(field.name(), storable(field.data_type(), is_nested), nullable))
-}
+mod json;
+mod scalar;
 
-fn key_and_value(pair: &Fields) -> Fields {
-    pair.iter().zip(["key", "value"]).map(|(it, name)| Field::clone(it).with_name(name)).collect()
-}
-
-/// Converts a column for a table's field. What cannot be converted is left for `conform` to refuse.
-pub(crate) fn convert(
-    column: &ArrayRef,
-    field: &types::Field,
-    target: &DataType,
-) -> Result<ArrayRef, Error> {
-    converted(column, target).map_err(|failure| match failure {
-        Failure::Changes { row } => {
-            let expected = Box::new(field.data_type.clone());
-            Error::Inexact { column: field.name.clone(), row, expected }
-        }
-        Failure::Arrow(source) => Error::Arrow { operation: "convert a column", source },
-    })
-}
-
-enum Failure {
-    Changes { row: usize },
+/// Why a column cannot be converted.
+pub(crate) enum Failure {
+    /// A cast would change a value.
+    Changes {
+        row: usize,
+    },
+    /// The text of a value is not one of the column.
+    Value {
+        row: usize,
+        fault: Fault,
+        text: String,
+    },
     Arrow(ArrowError),
 }
 
@@ -81,9 +40,18 @@ impl From<ArrowError> for Failure {
     }
 }
 
-fn converted(column: &ArrayRef, target: &DataType) -> Result<ArrayRef, Failure> {
+/// Converts a column for a field, whose Arrow type is `target`. A pair of types without a
+/// conversion is left for `conform` to refuse.
+pub(crate) fn convert(
+    column: &ArrayRef,
+    field: &Field,
+    target: &DataType,
+) -> Result<ArrayRef, Failure> {
     let own = column.data_type();
-    let through = |step: &DataType| converted(&cast(column, step)?, target);
+    let through = |step: &DataType| convert(&cast(column, step)?, field, target);
+    let is_json =
+        matches!(field.data_type, types::DataType::Formatted(TextFormat::Json | TextFormat::Jsonb));
+    let children = field.data_type.children();
     match (own, target) {
         _ if own == target => Ok(Arc::clone(column)),
         // A writer that had no values has chosen any type.
@@ -96,86 +64,115 @@ fn converted(column: &ArrayRef, target: &DataType) -> Result<ArrayRef, Failure> 
             through(values)
         }
         (DataType::RunEndEncoded(_, values), _) => through(values.data_type()),
-        (DataType::List(_), DataType::List(item)) => list(column.as_list(), item.data_type()),
-        (
-            DataType::LargeList(item)
-            | DataType::FixedSizeList(item, _)
-            | DataType::ListView(item)
-            | DataType::LargeListView(item),
-            DataType::List(_),
-        ) => through(&DataType::List(Arc::new(Field::clone(item).with_nullable(true)))),
-        (DataType::Map(..), DataType::List(item)) => {
+        _ if is_json && (own.is_nested() || own.is_numeric() || *own == DataType::Boolean) => {
+            json::encode(column)
+        }
+        (_, DataType::List(item)) if let Some(lists) = as_lists(column)? => {
+            let converted = |values: &ArrayRef| convert(values, &children[0], item.data_type());
+            Ok(Arc::new(map_elements(&lists, converted)?))
+        }
+        (DataType::Struct(_), DataType::Struct(wanted)) => {
+            structs(column.as_struct(), children, wanted)
+        }
+        _ => scalar::convert(column, field, target),
+    }
+}
+
+/// Returns whether a column converts, and its floats keep their digits.
+pub(crate) fn is_exact(column: &ArrayRef, field: &Field, target: &DataType) -> bool {
+    convert(column, field, target).is_ok_and(|values| {
+        !(column.data_type().is_floating() && target.is_floating())
+            || scalar::casts_back(&values, column)
+            || cast(&values, &DataType::Utf8).is_ok_and(|texts| scalar::casts_back(&texts, column))
+    })
+}
+
+/// Returns any kind of list, or a map, as plain lists.
+fn as_lists(column: &ArrayRef) -> Result<Option<ListArray>, ArrowError> {
+    Ok(match column.data_type() {
+        DataType::List(_) => Some(column.as_list().clone()),
+        DataType::LargeList(item)
+        | DataType::FixedSizeList(item, _)
+        | DataType::ListView(item)
+        | DataType::LargeListView(item) => {
+            let plain = DataType::List(Arc::new(ArrowField::clone(item).with_nullable(true)));
+            Some(cast(column, &plain)?.as_list().clone())
+        }
+        DataType::Map(..) => {
             let map = column.as_map();
             let (pair, columns, nulls) = map.entries().clone().into_parts();
             let entries = StructArray::try_new(key_and_value(&pair), columns, nulls)?;
-            list(&list_of(map.offsets().clone(), Arc::new(entries), map)?, item.data_type())
+            Some(list_of(map.offsets().clone(), Arc::new(entries), map)?)
         }
-        (DataType::Struct(fields), DataType::Struct(wanted)) if fields.len() == wanted.len() => {
-            structs(column.as_struct(), wanted)
-        }
-        (DataType::Timestamp(_, zone), DataType::Timestamp(_, wanted))
-            if zone.is_some() == wanted.is_some() =>
-        {
-            checked_cast(column, target)
-        }
-        (DataType::Duration(_), DataType::Duration(_)) => checked_cast(column, target),
-        _ if own.is_numeric() && target.is_numeric() => checked_cast(column, target),
-        _ => Ok(Arc::clone(column)),
-    }
+        _ => None,
+    })
 }
 
-fn checked_cast(column: &ArrayRef, target: &DataType) -> Result<ArrayRef, Failure> {
-    let own = column.data_type();
-    if !arrow::compute::can_cast_types(own, target) || !arrow::compute::can_cast_types(target, own)
-    {
-        return Ok(Arc::clone(column));
-    }
-    // A value that does not fit becomes NULL, and so differs too.
-    let values = cast(column, target)?;
-    if own.is_floating() && target.is_floating() && own.primitive_width() < target.primitive_width()
-    {
-        return Ok(values);
-    }
-    let differs = distinct(column, &cast(&values, own)?)?;
-    let first = differs.values().set_indices().next();
-    first.map_or(Ok(values), |row| Err(Failure::Changes { row }))
-}
-
-fn list(lists: &ListArray, item: &DataType) -> Result<ArrayRef, Failure> {
+fn map_elements(
+    lists: &ListArray,
+    map: impl FnOnce(&ArrayRef) -> Result<ArrayRef, Failure>,
+) -> Result<ListArray, Failure> {
     // A slice of a list array keeps all elements, also those of other rows.
     let (offsets, count) = (lists.offsets(), lists.len());
     let place = |row: usize| usize::try_from(offsets[row]).unwrap_or(0);
     let own = lists.values().slice(place(0), place(count) - place(0));
-    let offsets = arrow::buffer::OffsetBuffer::<i32>::from_lengths(offsets.lengths());
-    let values = converted(&own, item).map_err(|failure| match failure {
-        Failure::Changes { row: element } => {
-            let is_before = |start: &i32| usize::try_from(*start).is_ok_and(|it| it <= element);
-            Failure::Changes { row: offsets.partition_point(is_before) - 1 }
+    let offsets = OffsetBuffer::<i32>::from_lengths(offsets.lengths());
+    let values = map(&own).map_err(|mut failure| {
+        if let Failure::Changes { row } | Failure::Value { row, .. } = &mut failure {
+            let is_before = |start: &i32| usize::try_from(*start).is_ok_and(|it| it <= *row);
+            *row = offsets.partition_point(is_before) - 1;
         }
-        other => other,
+        failure
     })?;
-    Ok(Arc::new(list_of(offsets, values, lists)?))
+    Ok(list_of(offsets, values, lists)?)
 }
 
 fn list_of(
-    offsets: arrow::buffer::OffsetBuffer<i32>,
+    offsets: OffsetBuffer<i32>,
     values: ArrayRef,
     nulls_of: &dyn Array,
 ) -> Result<ListArray, ArrowError> {
-    let item = Arc::new(Field::new_list_field(values.data_type().clone(), true));
+    let item = Arc::new(ArrowField::new_list_field(values.data_type().clone(), true));
     ListArray::try_new(item, offsets, values, nulls_of.nulls().cloned())
 }
 
-/// Converts the fields of a struct, and puts them in the wanted order if their names are the same.
-fn structs(structs: &StructArray, wanted: &Fields) -> Result<ArrayRef, Failure> {
-    let (mut fields, mut columns) = (Vec::new(), Vec::new());
-    for field in wanted {
-        let Some(column) = structs.column_by_name(field.name()) else {
-            return Ok(Arc::new(structs.clone()));
+/// Returns the values of each field, with NULL where the struct is NULL.
+fn field_values(structs: &StructArray) -> Result<Vec<ArrayRef>, ArrowError> {
+    let is_null = arrow::compute::is_null(structs)?;
+    let masked = |values: &ArrayRef| match values.data_type() {
+        // These cannot have a mask.
+        DataType::Null | DataType::RunEndEncoded(..) | DataType::Union(..) => {
+            Ok(Arc::clone(values))
+        }
+        _ if structs.null_count() == 0 => Ok(Arc::clone(values)),
+        _ => arrow::compute::nullif(values, &is_null),
+    };
+    structs.columns().iter().map(masked).collect()
+}
+
+/// Matches the fields of structs by name. A missing one is NULL, and an unknown one must be.
+fn structs(structs: &StructArray, fields: &[Field], wanted: &Fields) -> Result<ArrayRef, Failure> {
+    let (own, values) = (structs.fields(), field_values(structs)?);
+    for (nth, (field, values)) in own.iter().zip(&values).enumerate() {
+        let name = field.name();
+        let is_first = own.find(name).is_some_and(|(first, _)| first == nth);
+        if !(is_first && wanted.find(name).is_some()) {
+            let nulls = values.logical_nulls();
+            let is_valid = |row: &usize| nulls.as_ref().is_none_or(|it| it.is_valid(*row));
+            if let Some(row) = (0..values.len()).find(is_valid) {
+                let text = format!("{{{name}: ...}}");
+                return Err(Failure::Value { row, fault: Fault::NestedKey, text });
+            }
+        }
+    }
+    let (mut names, mut columns) = (Vec::new(), Vec::new());
+    for (field, arrow) in fields.iter().zip(wanted) {
+        let column = match own.find(&field.name) {
+            Some((nth, _)) => convert(&values[nth], field, arrow.data_type())?,
+            None => new_null_array(arrow.data_type(), structs.len()),
         };
-        let column = converted(column, field.data_type())?;
-        fields.push(Field::new(field.name(), column.data_type().clone(), true));
+        names.push(ArrowField::new(&field.name, column.data_type().clone(), true));
         columns.push(column);
     }
-    Ok(Arc::new(StructArray::try_new(fields.into(), columns, structs.nulls().cloned())?))
+    Ok(Arc::new(StructArray::try_new(names.into(), columns, structs.nulls().cloned())?))
 }

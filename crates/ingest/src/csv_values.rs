@@ -16,7 +16,7 @@ use crate::dialect::Dialect;
 use crate::json::parse_value;
 use crate::limits::BATCH_ROWS;
 use crate::spelling::{
-    Evidence, NULL_WORDS, Spelling, iso_date, null_marker, plain_number, serial_date,
+    Evidence, NULL_WORDS, Spelling, bare_number, iso_date, null_marker, plain_number, serial_date,
 };
 use crate::text::Fault;
 use crate::workbook::DateSystem;
@@ -113,7 +113,9 @@ impl Spellings {
             _ if text.is_empty() || self.nulls.iter().any(|null| null == text) => {}
             (marker, Kind::Text) => self.is_text_quoted &= cell.is_quoted || marker.is_some(),
             (Some(null), _) => self.nulls.push(null.into()),
-            (None, Kind::Number) if !self.is_typed(cell) => evidence.observe_number(line, text),
+            (None, Kind::Number) if !self.is_typed(cell) => {
+                evidence.observe_number(line, &bare_number(text))
+            }
             (None, Kind::Date) => {
                 self.has_serials |= serial_date(text, DateSystem::default()).is_some();
                 evidence.observe_date(line, text);
@@ -201,7 +203,7 @@ impl Spellings {
         }
         let pushed = match kind {
             Kind::Number if self.is_typed(cell) => builder.push_text(text),
-            Kind::Number => push_number(builder, text, self.columns[at]),
+            Kind::Number => push_number(builder, &bare_number(text), self.columns[at]),
             Kind::Date => match serial_date(text, self.sheet.unwrap_or_default()) {
                 Some(iso) => builder.push_text(&iso),
                 None => push_date(builder, text, self.columns[at].order, options.date_order),

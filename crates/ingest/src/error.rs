@@ -92,6 +92,9 @@ pub enum Error {
     /// A time with a UTC offset, for a type without a time zone.
     #[error("{at}, column {column:?}: {text:?} has a UTC offset, but {expected} has no time zone")]
     Offset { at: Location, column: String, text: String, expected: DataType },
+    /// A value with a key that the struct of its column lacks.
+    #[error("{at}, column {column:?}: {text:?} has a key that {expected} lacks")]
+    NestedKey { at: Location, column: String, text: String, expected: DataType },
     /// A mix of JSON kinds. No reader returns this, since such a column is text.
     #[error("{at}, column {column:?}: cannot infer a type for a mix of objects and other values")]
     MixedKinds { at: Location, column: String },
@@ -274,6 +277,10 @@ impl Error {
                 "close the quote, and write a quote inside a quoted field as \"\""
             }
             Self::Offset { .. } => "use a column with a time zone, such as timestamp(us, UTC)",
+            Self::NestedKey { .. } => {
+                "a struct cannot gain fields, so store the column as JSON: \
+                 ALTER TABLE name ALTER COLUMN name TYPE jsonb USING to_jsonb(name)"
+            }
             Self::Inexact { expected: DataType::Float32 | DataType::Float64, .. } => {
                 "use a column type that holds the value, such as decimal(38, 2)"
             }
@@ -381,6 +388,7 @@ impl Error {
             | Self::Value { at, column, .. }
             | Self::Inexact { at, column, .. }
             | Self::Offset { at, column, .. }
+            | Self::NestedKey { at, column, .. }
             | Self::UnclosedQuote { at, column }
             | Self::TextAfterQuote { at, column, .. }
             | Self::MixedKinds { at, column }

@@ -10,7 +10,6 @@ use alluvium_types::{Field, Schema};
 use arrow::datatypes::{DataType, Field as ArrowField, FieldRef};
 
 use crate::columnar::Decoder;
-use crate::convert::storable_field;
 use crate::csv_records::Records;
 use crate::dialect::Dialect;
 use crate::files::DataFile;
@@ -19,9 +18,11 @@ use crate::limits::BATCH_ROWS;
 use crate::objects::Objects;
 use crate::rejected::is_of_one_row;
 use crate::source::{Opened, Sample, Source};
+use crate::storable::{storable_column, storable_field};
 use crate::{Error, Format, Location, Options, dialect, names};
 
 mod csv_types;
+mod identifiers;
 mod json_types;
 mod merge;
 mod numeric;
@@ -282,7 +283,7 @@ impl Wanted<'_> {
         if fields.is_empty() {
             return Err(Error::NothingToInfer { name: name.to_owned() });
         }
-        let mut fields: Vec<_> = fields.iter().map(|it| storable_field(it, false)).collect();
+        let mut fields: Vec<_> = fields.iter().map(|it| storable_column(it)).collect();
         let declared = Schema { fields: self.declared.to_vec(), key_columns: Vec::new() };
         for field in alluvium_rows::to_arrow(&declared).fields() {
             let Some(position) = fields.iter().position(|it| is_same(it.name(), field.name()))

@@ -40,6 +40,7 @@ mod reader;
 mod rejected;
 mod source;
 mod spelling;
+mod storable;
 mod stream;
 mod table_formats;
 mod text;
@@ -54,7 +55,7 @@ pub use file_kind::FileKind;
 pub use files::{
     DataFile, ListedObject, Selection, find_files, find_objects, list_objects, select_files,
 };
-pub use frame::{FrameConverter, infer_frame};
+pub use frame::{FrameConverter, added_columns, infer_frame, replaced_columns, widened_columns};
 pub use infer::{Inferred, infer_schema, infer_schema_with, infer_table};
 pub use limits::{BATCH_BYTES, BATCH_ROWS, RECORD_BYTES_MAX, SAMPLE_BYTES};
 pub use options::{DateOrder, DecimalMark, Encoding, InvalidOption, Options, Separator};

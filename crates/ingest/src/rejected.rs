@@ -95,6 +95,7 @@ pub(crate) fn is_of_one_row(error: &Error) -> bool {
             | Error::NotText { .. }
             | Error::Value { .. }
             | Error::Inexact { .. }
+            | Error::NestedKey { .. }
             | Error::Offset { .. }
             | Error::Null { .. }
             | Error::Json { .. }

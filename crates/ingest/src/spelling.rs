@@ -10,7 +10,7 @@ mod numbers;
 mod shape;
 
 pub(crate) use dates::{iso_date, serial_date};
-pub(crate) use numbers::plain_number;
+pub(crate) use numbers::{bare_number, plain_number};
 pub(crate) use shape::Shape;
 
 /// What programs write for NULL. They count only where they cannot be a value of the column.

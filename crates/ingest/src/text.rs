@@ -20,6 +20,8 @@ pub(crate) enum Fault {
     Offset,
     /// It is NULL, and the column is not nullable.
     Null,
+    /// It has a key that its struct lacks.
+    NestedKey,
     /// It is not a vector of the column's length.
     Vector(vector::Fault),
     /// It is a vector that NumPy abbreviated, or printed with the types of its elements.
@@ -38,6 +40,7 @@ impl Fault {
             Self::Invalid => Error::Value { at, column, text, expected },
             Self::Inexact => Error::Inexact { at, column, text, expected },
             Self::Offset => Error::Offset { at, column, text, expected },
+            Self::NestedKey => Error::NestedKey { at, column, text, expected },
             Self::Null => Error::Null { at, column },
             Self::Vector(fault) => Error::Vector { at, column, fault },
             Self::AmbiguousNumber => Error::AmbiguousNumber { at, column, text },

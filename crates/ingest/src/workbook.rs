@@ -12,6 +12,10 @@ use crate::limits::{RECEIVED_SHEET_BYTES_MAX, RECEIVED_STYLES_BYTES_MAX, SHEET_B
 use crate::stream::Stream;
 use crate::{Error, Input, Source};
 
+mod cover;
+
+use cover::{Content, Outline};
+
 /// The year from which a workbook counts days.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum DateSystem {
@@ -28,7 +32,7 @@ pub(crate) struct Sheet {
     pub(crate) note: Option<String>,
 }
 
-/// Reads the sheet `wanted`, or else the first visible one that has a value.
+/// Reads the sheet `wanted`, or else the first visible one that has a value and is no cover.
 pub(crate) fn read(source: &Source, stream: Stream, wanted: Option<&str>) -> Result<Sheet, Error> {
     let (name, is_received) = (&source.name(), matches!(source.input, Input::Received(_)));
     let limit = if is_received { RECEIVED_SHEET_BYTES_MAX } else { SHEET_BYTES_MAX };
@@ -54,18 +58,32 @@ pub(crate) fn read(source: &Source, stream: Stream, wanted: Option<&str>) -> Res
         if let (Some(wanted), []) = (wanted, &sheets[..]) {
             return Err(failed(format!("it has no sheet {wanted:?}, only {names}")));
         }
+        let mut chosen = None;
         for sheet in sheets {
-            let csv = csv_of(&mut book, &sheet.name, limit).map_err(failed)?;
-            let note = format!("sheet {:?} (--sheet selects one of {names})", sheet.name);
-            if !csv.is_empty() {
-                return Ok(Sheet {
-                    csv,
-                    dates: date_system(&book),
-                    note: (1 < count && wanted.is_none()).then_some(note),
-                });
+            let (csv, content) = match csv_of(&mut book, &sheet.name, limit) {
+                Err(reason) if chosen.is_some() => {
+                    return Err(failed(format!(
+                        "sheet {:?}: {reason}; --sheet selects one of {names}",
+                        sheet.name
+                    )));
+                }
+                read => read.map_err(failed)?,
+            };
+            if csv.is_empty() {
+                continue;
+            }
+            // What looks like a cover is the data, unless a table follows.
+            if content == Content::Table || chosen.is_none() {
+                chosen = Some((sheet.name, csv));
+            }
+            if content != Content::Cover {
+                break;
             }
         }
-        Err(Error::Empty { name: name.to_owned() })
+        let (sheet, csv) = chosen.ok_or_else(|| Error::Empty { name: name.to_owned() })?;
+        let note = format!("sheet {sheet:?} (--sheet selects one of {names})");
+        let note = (1 < count && wanted.is_none()).then_some(note);
+        Ok(Sheet { csv, dates: date_system(&book), note })
     })
     .unwrap_or_else(|_panic| Err(failed("it is corrupt".to_owned())))
 }
@@ -105,7 +123,11 @@ fn date_system(book: &Sheets<Cursor<&[u8]>>) -> DateSystem {
     if is_1904 { DateSystem::From1904 } else { DateSystem::From1900 }
 }
 
-fn csv_of(book: &mut Sheets<Cursor<&[u8]>>, sheet: &str, limit: usize) -> Result<Vec<u8>, String> {
+fn csv_of(
+    book: &mut Sheets<Cursor<&[u8]>>,
+    sheet: &str,
+    limit: usize,
+) -> Result<(Vec<u8>, Content), String> {
     let mut grid = Grid { limit, ..Grid::default() };
     fill(&mut grid, book, sheet)?;
     if !grid.mixed.is_empty() {
@@ -113,7 +135,8 @@ fn csv_of(book: &mut Sheets<Cursor<&[u8]>>, sheet: &str, limit: usize) -> Result
         grid = Grid { limit, mixed: grid.mixed, ..Grid::default() };
         fill(&mut grid, book, sheet)?;
     }
-    grid.finish()
+    let content = grid.outline.content(sheet);
+    Ok((grid.finish()?, content))
 }
 
 fn fill(grid: &mut Grid, book: &mut Sheets<Cursor<&[u8]>>, sheet: &str) -> Result<(), String> {
@@ -154,6 +177,7 @@ struct Grid {
     has_clock: BTreeMap<usize, bool>,
     /// The columns that have times both under and over a day.
     mixed: BTreeSet<usize>,
+    outline: Outline,
     bytes: usize,
     limit: usize,
 }
@@ -165,6 +189,7 @@ impl Grid {
         if text.is_empty() {
             return Ok(());
         }
+        self.outline.observe(row, value);
         if let Some(is_clock) = near_epoch(value)
             && *self.has_clock.entry(column).or_insert(is_clock) != is_clock
         {

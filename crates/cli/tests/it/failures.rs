@@ -146,9 +146,9 @@ fn other_bad_files_are_refused_by_their_place() {
         check_file(&lake, "a.ndjson", "{\"id\": 4}\n{\"id\": }\n", message, whole);
         let message = "line 1, column \"id\": \"4\" is not a valid int64";
         check_file(&lake, "b.ndjson", "{\"id\": \"4\"}\n", message, None);
-        let id: ArrayRef = Arc::new(StringArray::from(vec!["4"]));
+        let id: ArrayRef = Arc::new(StringArray::from(vec!["four"]));
         let batch = RecordBatch::try_from_iter([("id", id)]).expect("one column");
-        let message = "row 1: column \"id\" has type utf8, but the table expects int64";
+        let message = "row 1, column \"id\": \"four\" is not a valid int64";
         check_file(&lake, "c.parquet", parquet_file(&batch), message, None);
         assert_eq!(lake.cities(), cities());
     }

@@ -47,6 +47,26 @@ impl Row {
         self.fields.iter().any(|field| Shape::of(field).is_typed())
     }
 
+    /// Returns the first year of a field such as `2024` or `2024/25`.
+    fn year(&self, column: usize) -> Option<i32> {
+        let (year, rest) = self.fields.get(column)?.trim().split_at_checked(4)?;
+        let year = year.parse().ok().filter(|it| (1800..=2100).contains(it))?;
+        let is_next = |it: &str| it.parse() == Ok(year + 1) || it.parse() == Ok((year + 1) % 100);
+        (rest.is_empty() || rest.strip_prefix(['/', '-', '–']).is_some_and(is_next)).then_some(year)
+    }
+
+    /// Returns whether its numbers are evenly spaced years, above values that are mostly not years.
+    fn names_years(&self, body: &[Row]) -> bool {
+        let typed = Vec::from_iter((0..self.fields.len()).filter(|at| self.shape(*at).is_typed()));
+        let years = |row: &Row| typed.iter().map(|at| row.year(*at)).collect::<Option<Vec<_>>>();
+        let own @ [first, second, ..] = &years(self).unwrap_or_default()[..] else {
+            return false;
+        };
+        [1, 5, 10].contains(&first.abs_diff(*second))
+            && own.array_windows().all(|[one, next]| next - one == second - first)
+            && 2 * body.iter().filter(|row| years(row).is_some()).count() < body.len()
+    }
+
     /// Returns the columns in which it has text, and `body` only numbers or dates.
     fn labels(&self, body: &[Row]) -> impl Iterator<Item = usize> {
         (0..self.fields.len())
@@ -89,14 +109,17 @@ pub(super) fn below_titles(rows: &[Row]) -> Option<(usize, Verdict)> {
     };
     let (above, below) = (widths(titles).len(), widths(body));
     let is_table = is_padded || below.len() < 2 * count(&below, width);
-    if !titles.iter().all(is_title) || !is_table || (header.has_number() && !is_apart) {
+    let has_years = header.names_years(body);
+    if !titles.iter().all(is_title) || !is_table || (header.has_number() && !is_apart && !has_years)
+    {
         return None;
     }
-    let has_names = (0..width).any(|at| {
-        let numbers = body.iter().filter(|row| row.shape(at).is_typed()).count();
-        let texts = body.iter().filter(|row| row.shape(at) == Shape::Text).count();
-        header.shape(at) == Shape::Text && texts < numbers
-    });
+    let has_names = has_years
+        || (0..width).any(|at| {
+            let numbers = body.iter().filter(|row| row.shape(at).is_typed()).count();
+            let texts = body.iter().filter(|row| row.shape(at) == Shape::Text).count();
+            header.shape(at) == Shape::Text && texts < numbers
+        });
     let are_comments = titles.iter().all(|row| row.filled() == 0 || row.is_comment());
     match has_names || (are_comments && !is_padded) || (is_apart && above == 1) {
         true if !is_apart && titles.iter().any(Row::is_column_name) => {
@@ -190,11 +213,10 @@ pub(super) fn is_data(row: &Row, body: &[Row]) -> Option<Verdict> {
     // Columns can be named after wavelengths, hours or ages.
     let names: Option<Vec<_>> = (0..row.fields.len()).map(|at| number(row, at)).collect();
     let is_scale = names.is_some_and(|it| 1 < it.len() && it.is_sorted_by(|a, b| a < b));
-    Some(if is_alike && is_record && !is_counted && !is_pivot && !is_scale {
-        Verdict::Certain
-    } else {
-        Verdict::Possible
-    })
+    match is_alike && is_record && !is_counted && !is_pivot && !is_scale {
+        true => Some(Verdict::Certain),
+        false => (!row.names_years(body)).then_some(Verdict::Possible),
+    }
 }
 
 /// Returns whether the row below `names` has units or more names.

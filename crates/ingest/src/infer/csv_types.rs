@@ -7,6 +7,7 @@ use arrow::array::timezone::Tz;
 use arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
 
 use super::Wanted;
+use super::identifiers::Identifiers;
 use super::numeric::Numeric;
 use crate::csv_records::{Block, Cell};
 use crate::dialect::Dialect;
@@ -37,6 +38,7 @@ struct Column {
     is_key: bool,
     guess: Guess,
     evidence: Evidence,
+    identifiers: Identifiers,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -124,6 +126,7 @@ impl CsvTypes {
     #[inline]
     fn observe_cell(&mut self, position: usize, line: u64, cell: Cell<'_>) {
         let column = &mut self.columns[position];
+        column.identifiers.observe_quotes(cell);
         if self.dialect.sheet.is_none() || !column.takes_type_of(cell, &self.options) {
             column.observe(cell.text, cell.is_quoted, line, &self.options, &self.utc);
         }
@@ -172,8 +175,15 @@ impl CsvTypes {
         let typed = self.columns.iter().filter(|it| it.is_typed());
         let file: Vec<&Evidence> = typed.map(|column| &column.evidence).collect();
         let separator = self.dialect.separator;
+        let is_number = |it: &Column| matches!(it.guess, Guess::Number(_));
+        // Some programs quote every field.
+        let quotes_text =
+            self.columns.iter().any(|it| is_number(it) && it.identifiers.has_unquoted);
         self.columns.iter().map(move |column| match column.is_declared {
             true => Ok(DataType::Null),
+            false if quotes_text && is_number(column) && column.identifiers.is_quoted() => {
+                Ok(DataType::Utf8)
+            }
             false => column
                 .data_type(column.evidence.spelling(&file, separator, &self.options), separator),
         })
@@ -291,7 +301,12 @@ impl Column {
             Guess::Clock | Guess::Duration | Guess::Text => None,
         };
         match new {
-            Some(Guess::Number(_)) if !is_listed => self.evidence.observe_number(line, text),
+            Some(Guess::Number(_)) if !is_listed => {
+                self.evidence.observe_number(line, text);
+                if options.decimal.is_none() {
+                    self.identifiers.observe_number(text);
+                }
+            }
             Some(Guess::Time(..)) if !is_listed => self.evidence.observe_date(line, text),
             _ => {}
         }
@@ -323,7 +338,9 @@ impl Column {
                     .ambiguous_number()
                     .filter(|it| spelling.doubts_point || it.1.contains(','));
                 let numeric = match (spelling.mark, ambiguous.map(located)) {
-                    (Some(DecimalMark::Comma), _) => comma,
+                    (Some(DecimalMark::Comma), _) => {
+                        comma.filter(|_| !self.identifiers.has_collision)
+                    }
                     (Some(DecimalMark::Point), _) | (None, None) => point,
                     // Between commas it may also be a list, so it stays as it is.
                     (None, Some((.., text))) if separator == b',' && text.contains(',') => None,

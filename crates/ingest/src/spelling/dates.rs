@@ -1,6 +1,6 @@
 //! Dates and timestamps that are not written in ISO 8601.
 //!
-//! The year must have four digits, because the century of a shorter one is a guess.
+//! A year of two digits needs a given order, because any of the three numbers could be the year.
 
 use chrono::{Month, NaiveDate, NaiveTime, TimeDelta};
 
@@ -45,7 +45,15 @@ pub(crate) fn iso_date(text: &str, order: DateOrder, given: Option<DateOrder>) -
             }
         }
     };
-    let date = NaiveDate::from_ymd_opt(number(year, 4..=4)?.try_into().ok()?, month, day)?;
+    // From 1970 to 2069, as in SQL.
+    let is_version = date.contains('.') && (first.len() < 2 || second.len() < 2);
+    let short = || {
+        number(year, 2..=2)
+            .filter(|_| given.is_some() && !is_version)
+            .map(|it| 1970 + (it + 30) % 100)
+    };
+    let year = number(year, 4..=4).or_else(short)?;
+    let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, month, day)?;
     match time.get(1..) {
         Some(time) => Some(format!("{date}T{}", iso_time(time)?)),
         None => Some(date.to_string()),

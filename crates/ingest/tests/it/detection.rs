@@ -271,3 +271,68 @@ fn commas_in_the_header_do_not_make_decimal_commas_separators() {
         assert!(refused(text).starts_with("the separator of a.csv is ambiguous"), "{text}");
     }
 }
+
+#[test]
+fn a_year_of_two_digits_needs_a_given_order() {
+    let text = "day,n\n03/04/69,1\n5 Mar 70,2\n";
+    let given = with(|it| it.date_order = Some(DateOrder::DayFirst));
+    assert_eq!(loaded("a.csv", text, &given), csv("day,n\n2069-04-03,1\n1970-03-05,2\n"));
+    assert!(csv(text).starts_with("Utf8 Int64"));
+    assert!(loaded("a.csv", "version,n\n1.2.10,1\n", &given).starts_with("Utf8 Int64"));
+}
+
+#[test]
+fn a_declared_number_takes_currency_signs_brackets_and_spaced_thousands() {
+    let fields = vec![field("v", DataType::Decimal128(10, 2), true)];
+    let schema = Schema { fields, key_columns: Vec::new() };
+    let read = |text: &str| {
+        let file = TestFile::new("a.csv", format!("v\n\"{text}\"\n"));
+        file.read(Some(&schema)).map(|it| show(&it)).ok()
+    };
+    for (text, plain) in [
+        ("$1,234.50", "1234.5"),
+        ("1.234,50 €", "1234.5"),
+        ("(12.50)", "-12.5"),
+        ("($12.50)", "-12.5"),
+        ("$ (12.50)", "-12.5"),
+        ("-£5", "-5"),
+        ("1 234 567", "1234567"),
+        ("1'234", "1234"),
+    ] {
+        assert_eq!(read(text), Some(read(plain).expect(plain)), "{text}");
+    }
+    for text in ["$1,234", "(-5)", "$5€", "12 34", "(5", "$", "()", "5%"] {
+        assert_eq!(read(text), None, "{text}");
+    }
+    assert!(csv("v,w\n$5,1 234\n").starts_with("Utf8 Utf8"));
+}
+
+#[test]
+fn quotes_mean_text_only_beside_unquoted_numbers() {
+    for (text, types) in [
+        ("v,n\n\"1.10\",1\n\"1.1\",2\n", "Utf8 Int64"),
+        ("v,n\n\"1.10\",\"1\"\n", "Float64 Int64"),
+        ("v,n\n\"1.10\",1\n1.5,2\n", "Float64 Int64"),
+        ("v,n\n\"1,234.50\",1\n\"4.5\",2\n", "Float64 Int64"),
+        ("v,n\n\"2024-05-01\",1\n", "Date32 Int64"),
+    ] {
+        assert!(csv(text).starts_with(types), "{text}: {}", csv(text));
+    }
+}
+
+#[test]
+fn a_decimal_comma_makes_no_two_texts_equal() {
+    let lists = "v;n\n4,20;1\n4,2;2\n";
+    assert!(csv(lists).starts_with("Utf8 Int64"));
+    assert!(csv("v;n\n4,20;1\n4,5;2\n").starts_with("Float64 Int64"));
+    let comma = with(|it| it.decimal = Some(DecimalMark::Comma));
+    assert!(loaded("a.csv", lists, &comma).starts_with("Float64 Int64"));
+}
+
+#[test]
+fn json_that_no_struct_can_hold_is_kept_as_json() {
+    for value in [r#"{"a":1,"A":2}"#, r#"{"":1}"#, r#"[{"a":[{"b":[{"c":[{"d":[1]}]}]}]}]"#] {
+        let shown = loaded("a.jsonl", format!("{{\"v\":{value}}}\n"), &Options::default());
+        assert!(shown.starts_with("Utf8\n") && shown.contains(value), "{shown}");
+    }
+}

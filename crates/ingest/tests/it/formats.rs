@@ -97,11 +97,16 @@ fn binary_formats_are_known_by_content_and_encodings_are_undone() {
 
 #[test]
 fn a_wider_type_than_the_dataset_is_refused() {
-    let id: ArrayRef = Arc::new(LargeStringArray::from(vec!["1"]));
+    let id: ArrayRef = Arc::new(LargeStringArray::from(vec!["1", "1.5"]));
     let batch = RecordBatch::try_from_iter([("id", id)]).expect("one column");
     let error = TestFile::new("a.parquet", parquet_file(&batch)).read(Some(&parcels()));
-    let message = error.expect_err("text is no number").to_string();
-    assert_eq!(message, "row 1: column \"id\" has type utf8, but the table expects int64");
+    let message = error.expect_err("a fraction").to_string();
+    assert!(message.starts_with("row 2, column \"id\": \"1.5\" "), "{message}");
+    let id: ArrayRef = Arc::new(arrow::array::BooleanArray::from(vec![true]));
+    let batch = RecordBatch::try_from_iter([("id", id)]).expect("one column");
+    let error = TestFile::new("a.parquet", parquet_file(&batch)).read(Some(&parcels()));
+    let message = error.expect_err("a boolean is no number").to_string();
+    assert_eq!(message, "row 1: column \"id\" has type boolean, but the table expects int64");
     let id: ArrayRef = Arc::new(UInt8Array::from(vec![Some(1), None]));
     let batch = RecordBatch::try_from_iter([("id", id)]).expect("one column");
     let schema = alluvium_types::Schema {

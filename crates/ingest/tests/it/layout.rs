@@ -143,3 +143,16 @@ fn conflicting_evidence_about_a_header_loses_and_invents_no_row() {
         TestFile::new("a.csv", text).read(Some(&parcels())).expect_err(text);
     }
 }
+
+#[test]
+fn a_header_of_years_is_a_header() {
+    for years in ["2021,2022", "1850,1860", "2021/22,2022/23"] {
+        let table = format!("region,{years}\nN,10,20\nS,11,21\n");
+        assert!(csv(&table).contains("| region |"), "{table}");
+        for titles in ["Sales\n", "Sales,,\n", "Sales,,\nin EUR,,\n,,\n"] {
+            assert_eq!(csv(format!("{titles}{table}")), csv(&table), "{titles}");
+        }
+    }
+    assert!(csv("2000,1850\n1200,1300\n").contains("column_2"));
+    assert!(refused("Ada,1815,1852\nAlan,1912,1954\n").starts_with("line 1 looks like data"));
+}

@@ -11,30 +11,40 @@ use crate::{TestFile, field, parcels, show};
 /// Returns an `.xlsx` file. A cell is text, a number after `=`, a time after `@`, or a formula
 /// without a result after `?`.
 fn workbook(rows: &[&[&str]], properties: &str, styles: &str) -> Vec<u8> {
+    of_sheets(&[("One", rows)], properties, styles)
+}
+
+fn of_sheets(sheets: &[(&str, &[&[&str]])], properties: &str, styles: &str) -> Vec<u8> {
     let cell = |text: &&str| match text.split_at(1) {
         ("=", number) => format!("<c><v>{number}</v></c>"),
         ("?", formula) => format!("<c><f>{formula}</f><v/></c>"),
         ("@", days) => format!("<c s='1'><v>{days}</v></c>"),
         _ => format!("<c t='inlineStr'><is><t>{text}</t></is></c>"),
     };
-    let rows = String::from_iter(
-        rows.iter().map(|it| format!("<row>{}</row>", String::from_iter(it.iter().map(cell)))),
-    );
-    let link = |kind, target| {
+    let link = |id: &str, kind: &str, target: &str| {
         let base = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
-        let link = format!("<Relationship Id='a' Type='{base}/{kind}' Target='{target}'/>");
-        format!("<Relationships>{link}</Relationships>")
+        format!("<Relationship Id='{id}' Type='{base}/{kind}' Target='{target}'/>")
     };
-    let sheets = "<sheets><sheet name='One' sheetId='1' r:id='a'/></sheets>";
+    let (mut parts, mut list, mut links) = (Vec::new(), String::new(), String::new());
+    for (n, (name, rows)) in sheets.iter().enumerate() {
+        let row = |it: &&[&str]| format!("<row>{}</row>", String::from_iter(it.iter().map(cell)));
+        let rows = String::from_iter(rows.iter().map(row));
+        let xml = format!("<worksheet><sheetData>{rows}</sheetData></worksheet>");
+        parts.push((format!("xl/worksheets/{n}.xml"), xml));
+        list += &format!("<sheet name='{name}' sheetId='{n}' r:id='a{n}'/>");
+        links += &link(&format!("a{n}"), "worksheet", &format!("worksheets/{n}.xml"));
+    }
+    let all = |links| format!("<Relationships>{links}</Relationships>");
+    let book = format!("<workbook><workbookPr {properties}/><sheets>{list}</sheets></workbook>");
     let formats = "<cellXfs><xf numFmtId='0'/><xf numFmtId='21'/></cellXfs>";
-    let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
-    for (name, xml) in [
-        ("_rels/.rels", link("officeDocument", "xl/workbook.xml")),
-        ("xl/_rels/workbook.xml.rels", link("worksheet", "worksheets/one.xml")),
-        ("xl/workbook.xml", format!("<workbook><workbookPr {properties}/>{sheets}</workbook>")),
+    let common = [
+        ("_rels/.rels", all(link("a", "officeDocument", "xl/workbook.xml"))),
+        ("xl/_rels/workbook.xml.rels", all(links)),
+        ("xl/workbook.xml", book),
         ("xl/styles.xml", format!("<styleSheet>{formats}{styles}</styleSheet>")),
-        ("xl/worksheets/one.xml", format!("<worksheet><sheetData>{rows}</sheetData></worksheet>")),
-    ] {
+    ];
+    let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
+    for (name, xml) in common.map(|(name, xml)| (name.to_owned(), xml)).into_iter().chain(parts) {
         archive.start_file(name, zip::write::SimpleFileOptions::default()).expect("starts");
         archive.write_all(xml.replace('\'', "\"").as_bytes()).expect("writes");
     }
@@ -112,4 +122,22 @@ fn an_early_date_is_no_time_and_a_long_time_is_no_date() {
     assert_eq!(rows(&file), rows(&TestFile::new("a.csv", "hours\n12:00:00\n30:00:00\n")));
     let whole_day = workbook(&[&["hours"], &["@0"], &["@1"]], "", "");
     TestFile::new("a.xlsx", whole_day).read(None).expect_err("is ambiguous");
+}
+
+#[test]
+fn a_cover_before_a_table_is_not_taken_for_the_data() {
+    let read = |sheets: &[_]| loaded("a.xlsx", of_sheets(sheets, "", ""), &Options::default());
+    let table: (_, &[&[&str]]) = ("Data", &[&["fruit", "kg"], &["fig", "=4"]]);
+    let covers: [(_, &[&[&str]]); 4] = [
+        ("One", &[&["Sales"]]),
+        ("One", &[&["Sales report"], &["All figures are in thousands of euros."]]),
+        ("One", &[&["Sales"], &["Author:", "Ann"], &["Year:", "=2024"]]),
+        ("Cover", &[&["Sales"], &["Author", "Ann"]]),
+    ];
+    for cover in covers {
+        assert_eq!(read(&[cover, table]), read(&[table]), "{cover:?}");
+    }
+    let list: (_, &[&[&str]]) = ("One", &[&["review"], &["It was better than I had hoped."]]);
+    assert_eq!(read(&[list, table]), read(&[list]));
+    assert!(read(&[covers[1], list]).contains("Sales report"));
 }
