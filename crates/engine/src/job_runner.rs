@@ -233,15 +233,18 @@ impl JobRunner {
                 return;
             }
             let begun_ns = clock.monotonic_ns();
-            let logged = async {
-                job.run(&component).await.map_err(|error| self.log_failure(P::JOB, &error))
-            };
-            self.run(P::JOB, logged).await;
+            self.run_once(component.as_ref(), &mut job).await;
             if P::JOB.is_of_cluster() && !P::JOB.paces_itself() {
                 let took = Duration::from_nanos(clock.monotonic_ns().saturating_sub(begun_ns));
                 rest = took.saturating_mul(REST_FACTOR).min(REST_MAX);
             }
         }
+    }
+
+    pub(crate) async fn run_once<P: Periodic>(&self, component: &P::Component, job: &mut P) {
+        let logged =
+            async { job.run(component).await.map_err(|error| self.log_failure(P::JOB, &error)) };
+        self.run(P::JOB, logged).await;
     }
 
     /// Logs a failure unless the previous run had the same, and returns its text.

@@ -12,6 +12,7 @@ use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_storage::layout::outside::OutsideKey;
 use alluvium_types::{DatasetKey, FileId, LogIndex};
+use tokio::sync::oneshot;
 
 use crate::config::DeltaLake;
 use crate::context::Context;
@@ -28,6 +29,8 @@ use crate::log::proposer::Proposer;
 /// failure. It starts short, because the erasure of any clone waits for the next attempt.
 const TIDY_PAUSE_MIN: Duration = Duration::from_secs(1);
 const TIDY_PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The pause between two polls while a caller waits.
+const SYNC_POLL: Duration = Duration::from_millis(50);
 const BUDGET: Budget =
     Budget { format: "Delta Lake", factor: 20, rest_max: Duration::from_secs(20) };
 
@@ -59,6 +62,8 @@ struct Writer {
     tidies_from_ns: u64,
     /// The pause after the last attempt; zero if that succeeded.
     tidy_pause: Duration,
+    /// The callers of [`DeltaExporter::sync`]. Dropping one ends its wait.
+    waiters: Vec<oneshot::Sender<()>>,
 }
 
 impl Writer {
@@ -130,7 +135,9 @@ impl Writer {
         }
         let began = exporter.cx.clock.monotonic_ns();
         // One that cannot be written holds nothing up after a while, and has its rests again.
-        if began < table.pacing.rests_until_ns && !exporter.holds.is_awaited(key) {
+        let is_awaited = exporter.holds.is_awaited(key)
+            || (!self.waiters.is_empty() && table.pacing.last_failure().is_none());
+        if began < table.pacing.rests_until_ns && !is_awaited {
             return 0;
         }
         let tried = exporter.export_table(dataset, table).await;
@@ -191,6 +198,8 @@ pub(crate) struct Logs {
     pub(super) published: BTreeMap<DatasetKey, (String, u64)>,
     /// Tables in which `verify` found a problem.
     pub(super) repairs: BTreeMap<DatasetKey, Repair>,
+    /// Those that no poll has taken yet.
+    waiters: Vec<oneshot::Sender<()>>,
 }
 
 impl DeltaExporter {
@@ -210,6 +219,15 @@ impl DeltaExporter {
         }
         // No version lists this file, so the first one ends the hold.
         || self.holds.is_unlisted(table.dataset, FileId(0), &table.bucket)
+    }
+
+    /// Waits until each table that this node writes shows all its data files, or has failed. The job
+    /// must be running.
+    pub(crate) async fn sync(&self) {
+        let (waiter, done) = oneshot::channel();
+        self.logs().waiters.push(waiter);
+        self.holds.export_wanted.notify_one();
+        done.await.unwrap_or_default();
     }
 
     /// Forgets the versions of a table whose log this node no longer writes.
@@ -238,11 +256,13 @@ impl DeltaExporter {
         let mut writer = Writer::default();
         while !self.cx.is_stopping() {
             let began = self.cx.clock.monotonic_ns();
-            let mut wrote_ns = 0;
+            let (mut wrote_ns, mut is_behind) = (0, false);
+            writer.waiters.append(&mut self.logs().waiters);
             let work = async {
                 let datasets = self.exported_tables();
                 wrote_ns =
                     writer.export_all(self, &datasets.map_err(|error| error_chain(&error))?).await;
+                is_behind = writer.tables.values().any(TableExport::is_catching_up);
                 writer.report(self)
             };
             self.runner.run(Job::Delta, work).await;
@@ -250,7 +270,9 @@ impl DeltaExporter {
             let looked =
                 self.cx.clock.monotonic_ns().saturating_sub(began).saturating_sub(wrote_ns);
             let wanted = self.holds.export_wanted.notified();
-            let wanted = tokio::time::timeout(pause_after(looked), wanted);
+            writer.waiters.retain(|it| is_behind && !it.is_closed());
+            let pause = if writer.waiters.is_empty() { pause_after(looked) } else { SYNC_POLL };
+            let wanted = tokio::time::timeout(pause, wanted);
             self.cx.lifecycle.until_stopped(wanted).await;
         }
     }

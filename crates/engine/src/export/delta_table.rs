@@ -40,6 +40,8 @@ pub(super) struct TableExport {
     pub(super) bucket: String,
     manifest: Option<OutsideKey>,
     shows: Option<Contents>,
+    /// Whether the last poll found changes that it could not publish.
+    is_behind: bool,
     writer: DeltaLakeWriter,
     pub(super) pacing: Pacing,
     seals: SealRequests,
@@ -54,6 +56,7 @@ impl TableExport {
             bucket: bucket.to_owned(),
             manifest: None,
             shows: None,
+            is_behind: false,
             writer: DeltaLakeWriter::new(format),
             pacing: Pacing::default(),
             seals: SealRequests::default(),
@@ -79,6 +82,11 @@ impl TableExport {
         }
     }
 
+    /// Returns whether its next version waits for a seal, a compaction or a data file.
+    pub(super) fn is_catching_up(&self) -> bool {
+        self.is_behind && self.pacing.last_failure().is_none()
+    }
+
     /// Returns whether the table was written, or found to need no version, since the last repair.
     pub(super) fn is_published(&self) -> bool {
         self.shows.is_some()
@@ -93,9 +101,9 @@ impl DeltaExporter {
         table: &mut TableExport,
     ) -> Result<bool, Error> {
         let key = dataset.dataset;
-        let counters = catalog::counters(self.cx.view(), key)?;
-        let applied = self.cx.applied();
-        if applied < counters.changed_at {
+        let (counters, applied) = (catalog::counters(self.cx.view(), key)?, self.cx.applied());
+        table.is_behind = applied < counters.changed_at;
+        if table.is_behind {
             // The metadata is ahead of the applied index, so a version would lack what is counted.
             return Ok(false);
         }
@@ -111,7 +119,8 @@ impl DeltaExporter {
         };
         let is_own = self.cx.is_clustered() && !is_shared(self.cx.view(), &dataset.bucket);
         let is_here = |file: &FileId| !is_own || self.inventory.local.is_ready((key, *file));
-        if table.shows.as_ref() == Some(&shows) || !shows.files.iter().all(is_here) {
+        table.is_behind = !shows.files.iter().all(is_here);
+        if table.shows.as_ref() == Some(&shows) || table.is_behind {
             return Ok(false);
         }
         let bucket = match self.inventory.buckets.bucket_in_use(&dataset.bucket).await {
@@ -129,12 +138,13 @@ impl DeltaExporter {
             table.shows = Some(shows);
             return Ok(false);
         }
+        table.is_behind = true;
         match self.write_version(dataset, table, versions).await? {
             DeltaLakeTable::At { index, schema_version, files } => {
                 tracing::debug!(dataset = %key, table = %dataset.name, %index, "published a Delta Lake version");
                 self.holds.note_listed(key, files.clone());
                 table.shows = Some(Contents { schema_version, files, ..shows });
-                table.asked = Default::default();
+                (table.asked, table.is_behind) = Default::default();
                 table.seals.satisfied();
                 return Ok(true);
             }

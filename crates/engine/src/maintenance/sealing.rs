@@ -92,7 +92,10 @@ impl SealJob {
             let Some(after_ms) = catalog::policy(view, dataset)?.policy.seal_after_ms else {
                 continue;
             };
-            let is_old = after_ms <= now_ns.saturating_sub(since_ns) / 1_000_000;
+            // The recorded time also counts while this node was stopped, or did not lead.
+            let due_ms = scheduler.cx.clock.wall_ms().saturating_sub(after_ms);
+            let is_old = after_ms <= now_ns.saturating_sub(since_ns) / 1_000_000
+                || catalog::index_at_time(view, dataset, due_ms)?.is_some_and(|it| first <= it);
             let mut load = loads.remove(&(dataset, first)).unwrap_or_default();
             let is_loaded = load.has_ended(counters.unsealed_rows)
                 && is_sealed_after_load(view, dataset, scheduler.cx.applied())?;

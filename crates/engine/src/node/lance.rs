@@ -37,8 +37,8 @@ impl Node {
         self.parts.integrity.lance.directory.describe(table.dataset)
     }
 
-    /// Waits until the Lance tables that this node writes show all sealed rows. A program that runs
-    /// only briefly calls this before [`Node::shutdown`], which does not wait for them.
+    /// Waits until the Lance tables that this node writes show all sealed rows.
+    /// [`Node::shutdown`] waits for that only five seconds, and reports no failure.
     ///
     /// # Errors
     /// [`Error::LanceBehind`] names a table that cannot be brought up to date, and the reason.

@@ -208,15 +208,19 @@ impl Replica {
         tasks
     }
 
-    /// Returns the tasks that propose maintenance and change the membership or the leader. The
-    /// simulator leaves them out and makes those decisions at random.
-    pub(crate) fn control_tasks(&self) -> Vec<Task> {
-        let scheduler = Arc::new(Scheduler {
+    pub(crate) fn scheduler(&self) -> Scheduler {
+        Scheduler {
             proposer: self.proposer.clone(),
             runner: self.runner.clone(),
             inventory: Arc::clone(&self.inventory),
             cx: Arc::clone(&self.cx),
-        });
+        }
+    }
+
+    /// Returns the tasks that propose maintenance and change the membership or the leader. The
+    /// simulator leaves them out and makes those decisions at random.
+    pub(crate) fn control_tasks(&self) -> Vec<Task> {
+        let scheduler = Arc::new(self.scheduler());
         let mut tasks = vec![
             self.periodic(Arc::clone(&scheduler), SealJob::default()),
             self.periodic(Arc::clone(&scheduler), CompactJob::default()),

@@ -33,7 +33,7 @@ use crate::tables::write::table_write::TableWrite;
 mod events;
 pub(crate) mod loader;
 mod request;
-mod seal_wait;
+pub(crate) mod seal_wait;
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
 const PART_BYTES: u64 = BODY_BYTES_MAX as u64 / 2;

@@ -1,4 +1,4 @@
-//! The wait of a large commit for seals, beside which a small memory budget has no capacity for it.
+//! The wait for seals: of a node that stops, and of a large commit under a small memory budget.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::tables::ddl::Tables;
 const SEAL_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Waits until the planned seals are written or have failed, unless one of them is overdue.
-pub(super) async fn await_seals(tables: &Tables) -> Result<(), Error> {
+pub(crate) async fn await_seals(tables: &Tables) -> Result<(), Error> {
     /// The last seal that a commit has waited for in vain. The later ones wait behind it.
     static OVERDUE: Mutex<Option<(DatasetKey, FileId)>> = Mutex::new(None);
     let overdue = || OVERDUE.lock().unwrap_or_else(PoisonError::into_inner);
