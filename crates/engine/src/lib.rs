@@ -195,6 +195,8 @@ pub use {
     sql::held::Hold,
     sql::intake::Intake,
     sql::stream::QueryStream,
+    sql::transaction::frames::Frames,
+    sql::transaction::load::AlteringLoader,
     sql::transaction::returning::Returned,
     sql::transaction::{Isolation, Savepoint, Transaction},
     store::data_dir::RUN_DIRECTORY,

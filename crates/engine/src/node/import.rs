@@ -10,6 +10,7 @@ use crate::api::Caller;
 use crate::error::Error;
 use crate::import::{FollowedSchema, Import, Imported, Importer, SchemaImport};
 use crate::node::Node;
+use crate::sql::transaction::load::AlteringLoader;
 use crate::tables::appender::loader::{LoadMode, Loader};
 
 impl Node {
@@ -22,6 +23,20 @@ impl Node {
     #[must_use]
     pub fn loader(&self, caller: Caller, name: &str, mode: LoadMode, source: &str) -> Loader {
         self.tables().loader(caller, name, mode, source)
+    }
+
+    /// Begins a load that can change the columns of an existing table, or set only some of them.
+    ///
+    /// # Errors
+    /// If the table does not exist, or does not allow the mode.
+    pub async fn altering_loader(
+        &self,
+        caller: Caller,
+        name: &str,
+        mode: LoadMode,
+        source: &str,
+    ) -> Result<AlteringLoader, Error> {
+        self.with_sql_session().executor().altering_loader(caller, name, mode, source).await
     }
 
     /// Imports one snapshot of a PostgreSQL or MySQL database atomically, or creates a connector.

@@ -22,6 +22,7 @@ use crate::sql::lock_wait::LockWait;
 use crate::sql::query::SqlExecutor;
 use crate::sql::session::Temporary;
 use crate::sql::stream::QueryStream;
+use crate::sql::transaction::frames::Frames;
 use crate::sql::transaction::returning::Returned;
 use crate::sql::transaction::{Isolation, Transaction};
 use crate::tables::write::spilling::read_batches;
@@ -47,6 +48,24 @@ impl Node {
     pub fn with_sql_session(&self) -> Self {
         let (parts, proposer) = (Arc::clone(&self.parts), self.proposer.with_fence());
         Self { parts, proposer, session: Some(Arc::default()) }
+    }
+
+    /// Begins to collect rows for [`Self::with_frames`].
+    ///
+    /// # Errors
+    /// If this node lacks data files that it cannot get.
+    pub async fn frames(&self) -> Result<Frames, Error> {
+        self.with_sql_session().executor().frames().await
+    }
+
+    /// As [`Self::with_sql_session`], with frames as the session's temporary tables.
+    ///
+    /// # Errors
+    /// If the metadata cannot be read.
+    pub fn with_frames(&self, frames: Frames) -> Result<Self, Error> {
+        let node = self.with_sql_session();
+        node.session.as_ref().expect("it has one").set_temporary(frames.into_temporary()?);
+        Ok(node)
     }
 
     /// Sets the schemas in which this handle's SQL session looks up unqualified names, and another

@@ -35,6 +35,8 @@ pub(crate) struct Temporary {
     pub(crate) steps: Vec<Step>,
     /// Their definitions and rows.
     pub(crate) pending: Arc<Pending>,
+    /// Whether they are frames, which end with their statement.
+    pub(crate) are_frames: bool,
 }
 
 impl SqlSession {
@@ -88,6 +90,10 @@ impl SqlSession {
 
     pub(crate) fn set_temporary(&self, temporary: Temporary) {
         self.state().temporary = temporary;
+    }
+
+    pub(crate) fn has_frames(&self) -> bool {
+        self.state().temporary.are_frames
     }
 
     /// Returns whether no temporary table or search path changes what a name refers to.

@@ -269,7 +269,7 @@ pub struct LoadTarget {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LoadTablesRequest {
-    #[prost(oneof = "load_tables_request::Part", tags = "1, 2, 3")]
+    #[prost(oneof = "load_tables_request::Part", tags = "1, 2, 3, 4")]
     pub part: ::core::option::Option<load_tables_request::Part>,
 }
 /// Nested message and enum types in `LoadTablesRequest`.
@@ -287,7 +287,27 @@ pub mod load_tables_request {
         /// Instead of `table` in the first message. The load then has one table.
         #[prost(message, tag = "3")]
         Frame(super::LoadFrame),
+        /// Instead of `frame`, so that a server without these options refuses them.
+        #[prost(message, tag = "4")]
+        AlteringFrame(super::AlteringFrame),
     }
+}
+/// A frame that may change the columns of an existing table, or set only some of them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AlteringFrame {
+    /// Required.
+    #[prost(message, optional, tag = "1")]
+    pub frame: ::core::option::Option<LoadFrame>,
+    #[prost(enumeration = "SchemaMode", tag = "2")]
+    pub schema: i32,
+    /// For LOAD_MODE_UPSERT: existing rows get only these columns of the frame, and keep the others.
+    #[prost(message, optional, tag = "3")]
+    pub update: ::core::option::Option<UpdatedColumns>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdatedColumns {
+    #[prost(string, repeated, tag = "1")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A load whose rows have columns of their own. They are matched by name and converted without loss,
 /// as those of an Arrow file are. A missing table is created from the schema of the first rows. The
@@ -2105,6 +2125,40 @@ impl LoadMode {
             "LOAD_MODE_APPEND" => Some(Self::Append),
             "LOAD_MODE_UPSERT" => Some(Self::Upsert),
             "LOAD_MODE_REPLACE" => Some(Self::Replace),
+            _ => None,
+        }
+    }
+}
+/// What a load does with the columns of its table, in the commit of its rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SchemaMode {
+    /// Keeps them.
+    Keep = 0,
+    /// Adds those that the table lacks, and widens those that cannot hold a value.
+    Merge = 1,
+    /// Drops those that the frame lacks, adds its new ones, and takes its types. The key stays.
+    /// It requires LOAD_MODE_REPLACE.
+    Replace = 2,
+}
+impl SchemaMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Keep => "SCHEMA_MODE_KEEP",
+            Self::Merge => "SCHEMA_MODE_MERGE",
+            Self::Replace => "SCHEMA_MODE_REPLACE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SCHEMA_MODE_KEEP" => Some(Self::Keep),
+            "SCHEMA_MODE_MERGE" => Some(Self::Merge),
+            "SCHEMA_MODE_REPLACE" => Some(Self::Replace),
             _ => None,
         }
     }
@@ -7346,10 +7400,14 @@ pub struct StatementRequest {
     /// Refuse BEGIN, COMMIT and ROLLBACK, for a client library that sends them itself.
     #[prost(bool, tag = "7")]
     pub no_transaction_control: bool,
+    /// Instead of `sql`, outside a transaction: rows of a temporary table that only the next statement
+    /// has. Its first rows give it its columns. There is no response, and an error ends the call.
+    #[prost(message, optional, tag = "8")]
+    pub frame: ::core::option::Option<AppendedRows>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendedRows {
-    /// An existing table.
+    /// An existing table, or the name of a frame.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// A complete Arrow IPC stream, which is converted as for LoadFrame.

@@ -57,7 +57,14 @@ impl Calls {
     ) -> Result<v1::LoadResponse, Status> {
         use v1::load_tables_request::Part;
         let first = requests.message().await?;
-        if let Some(v1::LoadTablesRequest { part: Some(Part::Frame(frame)) }) = first {
+        let frame = match first.as_ref().and_then(|it| it.part.as_ref()) {
+            Some(Part::Frame(frame)) => {
+                Some(v1::AlteringFrame { frame: Some(frame.clone()), ..Default::default() })
+            }
+            Some(Part::AlteringFrame(frame)) => Some(frame.clone()),
+            Some(Part::Table(_) | Part::ArrowStream(_)) | None => None,
+        };
+        if let Some(frame) = frame {
             return Box::pin(self.load_frame(frame, requests.boxed())).await;
         }
         let decoded = stream::iter(first.map(Ok)).chain(requests).map(|request| {
@@ -66,7 +73,7 @@ impl Calls {
                 Some(Part::ArrowStream(bytes)) => {
                     ingest::decode(&bytes)?.into_iter().map(Either::Right).map(Ok).collect()
                 }
-                Some(Part::Frame(_)) | None => {
+                Some(Part::Frame(_) | Part::AlteringFrame(_)) | None => {
                     return Err(invalid("a message of a load must have a table or rows"));
                 }
             };

@@ -14,6 +14,7 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use tonic::Status;
 
 use super::Calls;
+use super::frames::StatementFrames;
 use crate::answer::{self, Answer, Messages};
 use crate::calls::invalid;
 use crate::deadline::until;
@@ -50,18 +51,7 @@ impl Calls {
                 let part = if block.rows.is_some() {
                     block.next_rows().await
                 } else {
-                    let idle = |_| {
-                        status(
-                            ErrorKind::Precondition,
-                            "the transaction was idle for 15 minutes",
-                            None,
-                        )
-                    };
-                    let Some((calls, request)) =
-                        tokio::time::timeout(IDLE_MAX, requests.try_next())
-                            .await
-                            .map_err(idle)??
-                    else {
+                    let Some((calls, request)) = block.next_statement(&mut requests).await? else {
                         return Ok(None);
                     };
                     until(limit, block.run(&calls, request, limit).boxed()).await
@@ -82,6 +72,31 @@ impl Calls {
 }
 
 impl Block {
+    /// Waits for the next statement. Its calls have the frames that came before it.
+    async fn next_statement(
+        &mut self,
+        requests: &mut Requests,
+    ) -> Result<Option<(Calls, v1::StatementRequest)>, Status> {
+        let idle =
+            |_| status(ErrorKind::Precondition, "the transaction was idle for 15 minutes", None);
+        let mut frames: Option<Box<StatementFrames>> = None;
+        while let Some((calls, mut request)) =
+            tokio::time::timeout(IDLE_MAX, requests.try_next()).await.map_err(idle)??
+        {
+            let Some(rows) = request.frame.take() else {
+                let Some(frames) = frames else { return Ok(Some((calls, request))) };
+                // It could begin a transaction, which would keep them.
+                request.no_transaction_control = true;
+                return Ok(Some((calls.with_frames(*frames)?, request)));
+            };
+            if self.transaction.is_some() {
+                return Err(invalid("a statement in a transaction cannot have frames"));
+            }
+            Box::pin(calls.add_frame(&mut frames, rows)).await?;
+        }
+        Ok(None)
+    }
+
     /// Runs a statement outside a transaction.
     async fn autocommit(
         &mut self,

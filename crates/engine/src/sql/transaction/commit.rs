@@ -114,7 +114,7 @@ impl Transaction {
     }
 
     /// Gives the session its temporary tables as the transaction has left them.
-    fn keep_temporary(&self) -> Result<(), Error> {
+    pub(super) fn keep_temporary(&self) -> Result<(), Error> {
         let Some(session) = &self.executor.session else { return Ok(()) };
         let (mut kept, mut pending) = (Temporary::default(), Pending::default());
         let mut preview = Preview::new(self.at);

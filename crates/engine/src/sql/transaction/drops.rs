@@ -16,6 +16,7 @@ use crate::tables::write::is_new;
 
 impl Transaction {
     pub(super) async fn drop_table(&mut self, name: &str, purges: bool) -> Result<(), Error> {
+        self.check_not_frame(name)?;
         let dataset = self.target(name)?.record.dataset;
         let is_kept = !purges && !is_new(dataset);
         let trash = if is_kept { self.executor.tables.trash_of(dataset).await? } else { None };

@@ -110,7 +110,11 @@ impl Transaction {
     }
 
     /// Adds rows in place of those with the same keys.
-    async fn upsert(&mut self, target: &Target, rows: Checked<Spool>) -> Result<u64, Error> {
+    pub(super) async fn upsert(
+        &mut self,
+        target: &Target,
+        rows: Checked<Spool>,
+    ) -> Result<u64, Error> {
         let keys = self.executor.tables.key_list(&target.schema, &rows).await?;
         keys.check_upsert().await?;
         self.remove_keys(target, &keys).await?;

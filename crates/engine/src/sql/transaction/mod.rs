@@ -393,6 +393,7 @@ impl Transaction {
 
     /// Finds a dataset that is to be changed.
     fn writable(&self, name: &str) -> Result<Target, Error> {
+        self.check_not_frame(name)?;
         let target = self.target(name)?;
         if !is_new(target.record.dataset) {
             self.executor.proposer.who.check_writer_of(&target.record)?;
@@ -417,7 +418,9 @@ mod commit;
 mod conflict;
 pub(crate) mod define;
 mod drops;
+pub(crate) mod frames;
 mod insert;
+pub(crate) mod load;
 mod locks;
 mod modify;
 mod refresh;

@@ -96,6 +96,11 @@ pub struct Loader {
     rejected: Spool,
 }
 
+pub(crate) fn origin_of(source: &str) -> Origin {
+    let source = source.chars().take(SOURCE_CHARS_MAX).collect();
+    Origin { kind: OriginKind::Load, source, position: None, rows: 0, personal: Vec::new() }
+}
+
 impl Tables {
     pub(crate) fn loader(
         &self,
@@ -104,19 +109,11 @@ impl Tables {
         mode: LoadMode,
         source: &str,
     ) -> Loader {
-        let source = source.chars().take(SOURCE_CHARS_MAX).collect();
-        let origin = Origin {
-            kind: OriginKind::Load,
-            source,
-            position: None,
-            rows: 0,
-            personal: Vec::new(),
-        };
         Loader {
             caller: caller.clone(),
             appender: self.appender(caller, name, mode == LoadMode::Upsert),
             mode,
-            origin,
+            origin: origin_of(source),
             write: WriteSet::default(),
             buffers: Vec::new(),
             may_differ: false,
@@ -136,6 +133,17 @@ impl Tables {
         let table = self.proposer.current_target(name, Some(first.index), self.cx.applied())?;
         let loads = catalog::lineage(self.cx.view(), table.record.dataset)?;
         Ok(Some((first.index, loads.into_iter().find(|it| it.index == first.index))))
+    }
+
+    /// Returns the index and the row count of a first attempt with the same source.
+    pub(crate) async fn repeated_load(
+        &self,
+        caller: &Caller,
+        name: &str,
+        origin: &Origin,
+    ) -> Result<Option<(LogIndex, u64)>, Error> {
+        let first = self.first_load(caller, name).await?.and_then(|(_, lineage)| lineage);
+        Ok(first.filter(|it| it.source == origin.source).map(|it| (it.index, it.rows)))
     }
 
     /// Returns the result of the load that committed at `index`.
@@ -477,12 +485,7 @@ impl Loader {
         let name = target.record.name.to_string();
         let (index, rows) = match committed {
             Err(error @ Error::Rejected(Rejection::SequenceConflict { .. })) if may_differ => {
-                match tables.first_load(&caller, &name).await? {
-                    Some((index, Some(first))) if first.source == origin.source => {
-                        (index, first.rows)
-                    }
-                    Some(_) | None => return Err(error),
-                }
+                tables.repeated_load(&caller, &name, &origin).await?.ok_or(error)?
             }
             committed => (committed?, origin.rows),
         };
