@@ -19,7 +19,7 @@ from ._errors import (
     unrepeatable,
 )
 from ._protocol import Message, classes_of, responses
-from ._servers import Endpoint, Servers
+from ._servers import Servers
 
 if TYPE_CHECKING:
     from ._layout import Layout
@@ -38,7 +38,8 @@ BACKOFF_SECONDS_MAX = 1.0
 class Connection:
     """A channel to one node."""
 
-    def __init__(self, endpoint: Endpoint, ca: bytes | None) -> None:
+    def __init__(self, servers: Servers, ca: bytes | None) -> None:
+        self._servers, endpoint = servers, servers.next()
         url = urlsplit(endpoint.url)
         options = {
             "grpc.max_receive_message_length": -1,
@@ -78,7 +79,10 @@ class Connection:
             f"/alluvium.v1.{method}", response_deserializer=classes_of(method)[1].FromString
         )
         sent = encode(method, requests) if isinstance(requests, dict) else requests
-        return stub(sent, timeout=timeout, metadata=metadata)
+        call = stub(sent, timeout=timeout, metadata=metadata)
+        # An open result, feed or transaction keeps an embedded node running.
+        call.servers = self._servers
+        return call
 
     def call(self, method: str, request: Fields, branch: str | None) -> Message:
         (response,) = responses(self.start(method, request, branch))
@@ -101,7 +105,7 @@ class Client:
     def __init__(self, servers: Servers, ca: bytes | None, retry_timeout: float) -> None:
         self._servers, self._ca, self._retry_timeout = servers, ca, retry_timeout
         self._lock, self._pid, self._is_closed = threading.Lock(), os.getpid(), False
-        self._connection = Connection(servers.next(), ca)
+        self._connection = Connection(servers, ca)
         # A session has one write at a time, so that no other ages its sequence number.
         self._idle_sessions: list[Session] = []
         # Event tables by branch and name, each with the time until which it is used.
@@ -136,7 +140,7 @@ class Client:
     def _fail_over(self, failed: Connection) -> None:
         with self._lock:
             if self.connection is failed:
-                self._connection = Connection(self._servers.next(), self._ca)
+                self._connection = Connection(self._servers, self._ca)
 
     def retry(self, attempt: Callable[[Connection], T]) -> T:
         """Repeats a request until a node serves it. The timeout starts at the first failure."""

@@ -24,11 +24,12 @@ from ._errors import (
     UnavailableError,
     UnknownOutcomeError,
 )
-from ._frames import Frame, serialize, to_arrow
+from ._frames import Frame, serialize
 from ._layout import EVENT_KEY, POSITION, Layout, Stream, declaration
 from ._names import no_rows_of, quoted
 from ._protocol import Message, error_of, responses
 from ._result import Result
+from ._targets import rows_for
 from ._upload import upload
 from ._values import column_of
 
@@ -154,7 +155,8 @@ class Events:
     def append(
         self, events: Frame, stream: Stream, expected_version: Expected, creates_stream_table: bool
     ) -> int | None:
-        rows, expected = pa.table(to_arrow(events)), checked(expected_version)
+        rows = pa.table(rows_for(self._name, events, self._lake.sql))
+        expected = checked(expected_version)
 
         def append(layout: Layout) -> None:
             if layout.is_stream_table:

@@ -1,11 +1,13 @@
 """From data frames and parameters to Arrow IPC streams of bounded size."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import IO, Any, Protocol
 
 import pyarrow as pa
 
-from ._values import check_times, column_of, converting, widened, without_extension
+from ._pandas import from_pandas
+from ._values import column_of, widened, without_extension
 
 # Enough for one log entry, so that the server need not join chunks.
 CHUNK_BYTES = 4 << 20
@@ -25,41 +27,38 @@ class ArrowStream(Protocol):
 Frame = ArrowStream | Mapping[str, Any] | Sequence[Mapping[str, Any]]
 # A complete IPC stream, and its number of rows.
 Chunk = tuple[bytes, int]
+# Returns the table's field for the name of a column, or `None`.
+FieldOf = Callable[[str], Any]
 
 
-def to_arrow(frame: Any) -> Any:
+def no_field(_: str) -> None:
+    return None
+
+
+def to_arrow(frame: Any, field_of: FieldOf = no_field) -> Any:
     """Returns a `pa.Table` for what is in memory, and otherwise a `pa.RecordBatchReader`."""
+
+    def column(name: str, values: Any) -> Any:
+        return column_of(name, values, partial(field_of, name))
+
     if isinstance(frame, Mapping):
-        return pa.table({name: widened(column_of(name, it)) for name, it in frame.items()})
+        return pa.table({name: widened(column(name, it)) for name, it in frame.items()})
     if isinstance(frame, list | tuple) and all(isinstance(row, Mapping) for row in frame):
         names = dict.fromkeys(name for row in frame for name in row)
         if frame and not names:
             raise ValueError("the rows have no columns")
-        return to_arrow({name: [row.get(name) for row in frame] for name in names})
+        return to_arrow({name: [row.get(name) for row in frame] for name in names}, field_of)
     if not hasattr(frame, "__arrow_c_stream__"):
         expected = "an object with __arrow_c_stream__, a dict of columns or a list of dicts"
         raise TypeError(f"expected {expected}, not {type(frame).__name__}")
     classes = {(it.__module__.partition(".")[0], it.__name__) for it in type(frame).__mro__}
     if ("pandas", "DataFrame") in classes:
-        # An index without a name is left over from filtering or sorting, unless it has other data.
-        is_data = any(name not in (None, *frame.columns) for name in frame.index.names)
-        is_data |= (
-            frame.index.names == [None] and frame.index.dtype.kind not in "iu" and 0 < len(frame)
-        )
-        frame = frame.reset_index(drop=not is_data)
-        table = pa.Table.from_pandas(frame, preserve_index=False)
-        for (name, values), column in zip(frame.items(), table.columns, strict=True):
-            if values.dtype == object:
-                with converting(name):
-                    check_times(values, column)
-        return table
+        return from_pandas(frame, field_of)
     if ("polars", "DataFrame") in classes:
         # polars exports a Python object as its address.
         return pa.table(
             {
-                it.name: column_of(it.name, it)
-                if str(it.dtype) == "Object"
-                else pa.chunked_array(it)
+                it.name: column(it.name, it) if str(it.dtype) == "Object" else pa.chunked_array(it)
                 for it in frame
             }
         )
@@ -68,6 +67,13 @@ def to_arrow(frame: Any) -> Any:
     if isinstance(frame, pa.RecordBatchReader):
         return frame
     return pa.RecordBatchReader.from_stream(frame)
+
+
+def table_of(name: str, frame: Frame) -> Any:
+    rows = to_arrow(frame)
+    if not len(rows.schema):
+        raise ValueError(f"the frame {name!r} has no columns")
+    return rows
 
 
 def sendable(of: Any, keep_dictionaries: bool, is_nested: bool = False) -> Any:
@@ -94,8 +100,8 @@ def sendable(of: Any, keep_dictionaries: bool, is_nested: bool = False) -> Any:
 
 def serialize(batch: Any) -> bytes:
     for nth, field in enumerate(batch.schema):
-        if isinstance(field.type, pa.BaseExtensionType):
-            batch = batch.set_column(nth, field.name, without_extension(field.name, batch[nth]))
+        column = without_extension(field.name, batch[nth])
+        batch = batch if column.type == field.type else batch.set_column(nth, field.name, column)
     # In two steps, because pyarrow cannot decode a dictionary of views.
     for keep in (True, False):
         schema = pa.schema([it.with_type(sendable(it.type, keep)) for it in batch.schema])

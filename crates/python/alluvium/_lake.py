@@ -1,21 +1,22 @@
 """`Lake`: statements, writes, transactions, consumers and branches."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from itertools import chain
 from typing import Literal, Self
 from urllib.parse import quote
 
-from ._client import STATEMENTS, Client, Connection, Fields
+from ._client import STATEMENTS, Client, Connection, Fields, encode
 from ._connect import as_list
 from ._consumer import Consumer
 from ._errors import Error
 from ._events import Events
-from ._frames import Frame, encode_parameters
-from ._names import exact, literal, no_rows_of, quoted
+from ._frames import Frame, chunks_of, encode_parameters, table_of
+from ._names import exact, literal, quoted
 from ._protocol import Message, responses
 from ._result import Result, of_statement, statement_parts
 from ._table import Table
+from ._targets import rows_for, with_columns
 from ._transaction import Transaction
 from ._upload import upload
 
@@ -33,12 +34,14 @@ class Lake:
         statement: str,
         parameters: Sequence[object] = (),
         *,
+        frames: Mapping[str, Frame] | None = None,
         as_of: int | None = None,
         local: bool = False,
     ) -> Result:
         """Runs one statement, with values for `$1`, `$2` and so on. A write commits by itself.
 
         Args:
+            frames: Local data that the statement can read as tables, by name.
             as_of: The log index to read. By default, a query sees all acknowledged writes.
             local: Reads this node's state, which may be stale, without contacting the leader.
         """
@@ -51,8 +54,16 @@ class Lake:
             "no_transaction_control": True,
         }
 
+        tables = [
+            encode(STATEMENTS, {"frame": {"name": name, "arrow_stream": stream}})
+            for name, frame in (frames or {}).items()
+            for stream, _ in chunks_of(table_of(name, frame))
+        ]
+
         def send(connection: Connection, more: Fields) -> Iterator[Message]:
-            call = connection.start(STATEMENTS, request | more, self._branch)
+            last = request | more
+            requests = iter([*tables, encode(STATEMENTS, last)]) if tables else last
+            call = connection.start(STATEMENTS, requests, self._branch)
             return statement_parts(responses(call))
 
         def query(connection: Connection) -> Result | None:
@@ -80,6 +91,8 @@ class Lake:
         *,
         key: str | Sequence[str] = (),
         mode: Literal["append", "upsert", "replace"] = "append",
+        schema: Literal["keep", "merge", "replace"] = "keep",
+        update: str | Sequence[str] | None = None,
         progress: bool | None = None,
     ) -> int:
         """Writes rows atomically and durably, and returns the log index. Creates a missing table.
@@ -87,19 +100,30 @@ class Lake:
         Args:
             key: The primary key of a new table. An existing table must have the same.
             mode: Whether the existing rows stay, those with the same keys go, or all go.
+            schema: Whether the table's columns stay, are added to and widened, or are replaced.
+            update: The columns that an upsert sets in existing rows. By default it replaces them.
             progress: By default, a long write shows a bar in a terminal or notebook.
         """
         table = exact(table)
-        if isinstance(frame, list) and not frame:
-            frame = self.sql(no_rows_of(table))
+        rows = rows_for(table, frame, self.sql, replaces_columns=schema == "replace")
         return upload(
-            self._client, self._branch, table, frame, mode=mode, key=as_list(key), progress=progress
+            self._client,
+            self._branch,
+            table,
+            with_columns(table, rows, self.sql),
+            mode=mode,
+            key=as_list(key),
+            schema=schema,
+            update=None if update is None else as_list(update),
+            progress=progress,
         )
 
     def transaction(self, *, serializable: bool = False) -> Transaction:
         """Begins a transaction, by default with snapshot isolation."""
         events = partial(Events, self, self._client, self._branch)
-        return self._client.retry(lambda it: Transaction(it, self._branch, serializable, events))
+        return self._client.retry(
+            lambda it: Transaction(it, self._branch, serializable, events, self.sql)
+        )
 
     def table(self, name: str, *, stream: bool = False) -> Table:
         """Returns a handle to a table, by its exact name. The table need not exist yet.

@@ -8,6 +8,7 @@ import pyarrow as pa
 
 from . import _display
 from ._errors import ProgrammingError, UnavailableError
+from ._pandas import to_pandas
 from ._protocol import Message, error_of
 
 if TYPE_CHECKING:
@@ -111,15 +112,7 @@ class Result:
 
     def to_pandas(self, **options: Any) -> "pandas.DataFrame":
         """The options are those of `pyarrow.Table.to_pandas`."""
-        import pandas
-
-        rows = self.to_arrow()
-        frame = rows.to_pandas(**options)
-        # As floats, large integers would be rounded.
-        nullable = {pa.int64(): pandas.Int64Dtype(), pa.uint64(): pandas.UInt64Dtype()}
-        for nth, column in enumerate(rows.columns if not options else ()):
-            if column.null_count and pa.types.is_integer(column.type) and column.type in nullable:
-                frame.isetitem(nth, column.to_pandas(types_mapper=nullable.get))
+        frame: pandas.DataFrame = to_pandas(self.to_arrow(), options)
         return frame
 
     def to_polars(self) -> "polars.DataFrame":

@@ -5,7 +5,7 @@ import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import Self
+from typing import Any, Self
 
 import pyarrow as pa
 
@@ -13,11 +13,12 @@ from ._client import ACTOR, STATEMENTS, Connection, Fields
 from ._consumer import Batch
 from ._errors import Error, IntegrityError, ProgrammingError, UnavailableError, unrepeatable
 from ._events import Events, Expected, checked, keyed
-from ._frames import Frame, chunks_of, encode_parameters, to_arrow
+from ._frames import Frame, chunks_of, encode_parameters
 from ._layout import Stream
-from ._names import exact, literal, no_rows_of, quoted
+from ._names import exact, literal, quoted
 from ._protocol import responses
 from ._result import Result, of_statement, statement_parts
+from ._targets import rows_for, with_columns
 from ._upload import RequestStream
 
 
@@ -34,9 +35,12 @@ class Transaction:
         branch: str | None,
         serializable: bool,
         events: Callable[[str], Events],
+        outside: Callable[[str], Result],
     ) -> None:
         self.index: int | None = None
         self._events = events
+        # Queries the columns of tables. In the transaction, that would count as a read of all rows.
+        self._describe: Callable[[str], Result] | None = outside
         # For each stream, the check of the head that the first append to it has expected.
         self._expectations: dict[tuple[str, str], Callable[[], None]] = {}
         self._requests = RequestStream(connection, STATEMENTS, branch)
@@ -63,14 +67,19 @@ class Transaction:
     def sql(self, statement: str, parameters: Sequence[object] = ()) -> Result:
         """As `Lake.sql`. The whole result is read before this returns."""
         values = encode_parameters(parameters)
-        return self._run({"sql": statement, "parameters": values, "no_transaction_control": True})
+        done = self._run({"sql": statement, "parameters": values, "no_transaction_control": True})
+        if done.statement.startswith(("CREATE", "ALTER", "DROP")):
+            self._describe = None
+        return done
+
+    def _rows_for(self, table: str, frame: Frame) -> Any:
+        return rows_for(table, frame, self._describe or self.sql, may_create=False)
 
     def append(self, table: str, frame: Frame) -> None:
         """Appends rows to an existing table. If that fails, the transaction is rolled back."""
         try:
-            if isinstance(frame, list) and not frame:
-                frame = self.sql(no_rows_of(exact(table)))
-            for stream, _ in chunks_of(to_arrow(frame)):
+            rows = with_columns(exact(table), self._rows_for(exact(table), frame), self.sql)
+            for stream, _ in chunks_of(rows):
                 self._run({"append": {"name": exact(table), "arrow_stream": stream}})
         except BaseException:
             self._end()
@@ -89,7 +98,7 @@ class Transaction:
             target, expected = self._events(name), checked(expected_version)
             if not (layout := target.layout()).is_stream_table:
                 (layout := target.describe()).require_stream_table(name, "append_events()")
-            rows = keyed(layout, pa.table(to_arrow(events)), stream, expected)
+            rows = keyed(layout, pa.table(self._rows_for(name, events)), stream, expected)
             if not len(rows) and expected is not None:
                 raise ValueError("a transaction cannot expect a version without appending events")
         except BaseException:

@@ -15,6 +15,7 @@ from ._protocol import guarding
 
 METHOD = "Lake/LoadTables"
 MODES = ("append", "upsert", "replace")
+SCHEMA_MODES = ("keep", "merge", "replace")
 CONFLICTS_MAX = 3
 SPOOL_MEMORY_BYTES = 32 << 20
 POLL_SECONDS = 0.05
@@ -90,13 +91,26 @@ def upload(
     mode: str,
     key: list[str],
     enforce_key: bool = False,
+    schema: str = "keep",
+    update: list[str] | None = None,
     progress: bool | None = None,
 ) -> int:
     """Returns the log index of the write."""
-    if mode not in MODES:
-        raise ValueError(f"mode must be one of {', '.join(MODES)}, not {mode!r}")
+    for option, value, values in (("mode", mode, MODES), ("schema", schema, SCHEMA_MODES)):
+        if value not in values:
+            raise ValueError(f"{option} must be one of {', '.join(values)}, not {value!r}")
     target = {"name": name, "mode": f"LOAD_MODE_{mode.upper()}", "source": "a Python frame"}
     table = {"key_columns": key, "enforce_key": enforce_key}
+
+    def first_request(caller: Fields) -> Fields:
+        plain = {"frame": table | {"target": target | {"caller": caller}}}
+        if schema == "keep" and update is None:
+            return plain
+        names = None if update is None else {"names": update}
+        return {
+            "altering_frame": {**plain, "schema": f"SCHEMA_MODE_{schema.upper()}", "update": names}
+        }
+
     # The server commits only after the end marker.
     is_sent = False
 
@@ -104,12 +118,12 @@ def upload(
         nonlocal is_sent
         try:
             with closing(RequestStream(connection, METHOD, branch)) as sent, guarding(sent.call):
-                sent.send({"frame": table | {"target": target | {"caller": caller}}})
+                sent.send(first_request(caller))
                 done = 0
-                for stream, rows in read(chunks):
+                for stream, count in read(chunks):
                     if not sent.send({"arrow_stream": stream}):
                         break
-                    bar.show(done := done + rows)
+                    bar.show(done := done + count)
                 else:
                     is_sent = True
                     sent.send({"arrow_stream": b""})

@@ -19,8 +19,9 @@ def server_pid(directory):
     return json.loads((directory / "run/server.json").read_text())["pid"]
 
 
-def command(*words):
-    return subprocess.run([find_binary(), *words], capture_output=True, timeout=120, check=False)
+def command(*words, **variables):
+    line, env = [find_binary(), *words], os.environ | variables
+    return subprocess.run(line, env=env, capture_output=True, timeout=120, check=False)
 
 
 @pytest.fixture(scope="session", autouse=True)

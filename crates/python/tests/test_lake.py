@@ -75,10 +75,12 @@ def test_python_objects_keep_their_values_or_are_refused(lake):
 
 def test_inference_loses_no_part_of_a_value(lake):
     mixed = [dt.date(2024, 1, 1), pd.Timestamp("2024-01-01 12:00")]
-    columns = [[mixed], [dt.time(1, tzinfo=dt.UTC)], [pd.Timedelta(1001)], [mixed[0], 5]]
+    columns = [[mixed], [dt.time(1, tzinfo=dt.UTC)], [[pd.Timedelta(1001)]], [mixed[0], 5]]
     for frame in [pd.DataFrame({"x": mixed}), *({"x": it} for it in columns)]:
         with pytest.raises(alluvium.DataError, match="would become"):
             lake.write("lossy", frame)
+    lake.write("spans", {"x": [pd.Timedelta(1001)]})
+    assert rows(lake, "spans") == [(pd.Timedelta(1001),)]
     lake.write("days", pd.DataFrame({"x": [mixed[0], None, pd.NaT]}))
     assert rows(lake, "days") == [(mixed[0],), (None,), (None,)]
     lake.write("integers", {"x": np.array([[2**24 + 1, 1]])})

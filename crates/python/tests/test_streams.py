@@ -90,7 +90,7 @@ def test_an_append_converts_as_a_write_does(lake):
     table = lake.table("exact")
     for version, event in enumerate([{"n": 1}, {"N": 2.0}, {"n": 3, "pad": "x" * 300_000}]):
         table.append([event], stream="a", expected_version=version)
-    for bad in ({"n": 1.5}, {"n": 70_000}, {"n": "1"}, {"day": "2026-01-01"}, {"other": 1}):
+    for bad in ({"n": 1.5}, {"n": 70_000}, {"n": "1.5"}, {"day": "01/02/2026"}, {"other": 1}):
         with pytest.raises(alluvium.DataError):
             table.append([bad], stream="a", expected_version=3)
     with pytest.raises(alluvium.IntegrityError, match="23514"):

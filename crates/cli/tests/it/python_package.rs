@@ -3,10 +3,12 @@
 use crate::incidents::pytest_in;
 
 const PACKAGE: &str = "../python";
+const MERGE: &str =
+    "tests/test_frames.py::test_merge_adds_and_widens_columns_in_the_commit_of_its_rows";
 
 #[test]
 fn the_api_works_on_an_embedded_node() {
-    pytest_in(PACKAGE, &["tests/test_lake.py"]);
+    pytest_in(PACKAGE, &["tests/test_lake.py", MERGE]);
 }
 
 #[test]
@@ -16,6 +18,11 @@ fn streams_and_consumers() {
 
 mod slow {
     use super::{PACKAGE, pytest_in};
+
+    #[test]
+    fn frames() {
+        pytest_in(PACKAGE, &["tests/test_frames.py", "-k", "not merge_adds"]);
+    }
 
     #[test]
     fn the_examples_and_the_command_line() {
