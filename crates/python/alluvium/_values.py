@@ -123,7 +123,7 @@ def json_column(values: Iterable[object]) -> Any:
     def text(value: object) -> object:
         if isinstance(value, str) or type(value).__name__ in MISSING:
             return plain(value)
-        return json.dumps(value, default=json_text, allow_nan=False)
+        return dumps(value, allow_nan=False)
 
     return pa.array(map(text, values), pa.string())
 
@@ -180,10 +180,22 @@ def plain(value: object, keeps_dicts: bool = False) -> object:
     if isinstance(value, dict) and keeps_dicts:
         return {key: plain(it, True) for key, it in value.items()}
     if isinstance(value, dict):
-        return json.dumps(value, default=json_text)
+        return dumps(value, allow_nan=True)
     if type(value).__name__ in MISSING:
         return None
     return str(value) if isinstance(value, UUID) else value
+
+
+def dumps(value: object, *, allow_nan: bool) -> str:
+    """Keys become text, so those of one dict, such as `1` and `"1"`, can become the same."""
+    text = json.dumps(value, default=json_text, allow_nan=allow_nan)
+    json.loads(text, object_pairs_hook=check_keys)
+    return text
+
+
+def check_keys(members: list[tuple[str, object]]) -> None:
+    if len(dict(members)) < len(members):
+        raise ValueError("two keys of a dict are the same as JSON text")
 
 
 def json_text(value: object) -> object:

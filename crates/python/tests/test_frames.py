@@ -238,6 +238,15 @@ def test_merge_widens_no_further_than_a_value_needs(t):
     assert types(t) == {"x": "float", "n": "int64"}
 
 
+def test_keys_that_are_the_same_in_json_are_refused(t):
+    t.sql("CREATE TABLE t (v JSONB)")
+    both = {1: "a", "1": "b"}
+    for frame in (of(both), [{"v": both}], [{"v": [{"in": both}]}]):
+        with pytest.raises(alluvium.DataError, match="two keys"):
+            t.write("t", frame)
+    assert rows(t, "SELECT v FROM t") == []
+
+
 def test_a_boolean_does_not_become_a_float(t):
     for frame in (of(1.5, True), {"v": [1.5, True]}, {"v": [[1.5, True]]}):
         with pytest.raises(alluvium.DataError, match="boolean"):
