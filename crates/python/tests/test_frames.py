@@ -322,6 +322,14 @@ def test_a_result_with_computed_columns_can_update_its_table(t):
     assert rows(t) == [(1, 5, 10)]
 
 
+def test_replace_does_not_drop_a_column_to_change_its_type(t):
+    t.write("t", of({"a": 1}))
+    t.write("t", of({"a": 2}), mode="replace", schema="replace")
+    with pytest.raises(alluvium.Error, match="drop it first"):
+        t.write("t", of({"b": 3}), mode="replace", schema="replace")
+    assert rows(t, "SELECT v FROM t") == [({"a": 2},)]
+
+
 def test_replace_can_change_the_only_column(t):
     for frame in ({"v": [1]}, {"v": ["a"]}, {"w": [True]}):
         t.write("t", frame, mode="replace", schema="replace")

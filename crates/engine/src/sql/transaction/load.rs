@@ -87,7 +87,7 @@ impl AlteringLoader {
     }
 
     /// Drops columns and adds others. One that is in both lists gets the new type, and keeps its
-    /// place and its constraints if SQL has that type. Call it before the first rows.
+    /// place and its constraints; SQL must have that type. Call it before the first rows.
     ///
     /// # Errors
     /// As `ALTER TABLE`.
@@ -99,10 +99,16 @@ impl AlteringLoader {
         let mut changes = Vec::new();
         for field in added {
             let old = dropped.iter().position(|it| it.to_lowercase() == field.name.to_lowercase());
-            let Some((old, sql_type)) = old.zip(sql_type(&field.data_type)) else {
+            let Some(old) = old else {
                 changes.push(SchemaChange::Add(field));
                 continue;
             };
+            // As a new column of the same name, it would be NULL after a `RESTORE TABLE`.
+            let sql_type = sql_type(&field.data_type).ok_or_else(|| {
+                let Field { name, data_type, .. } = &field;
+                let what = format!("changing column {name:?} to {data_type}; drop it first");
+                super::define::unsupported(&what)
+            })?;
             // Only a replacement drops columns, so there are no rows.
             let parts =
                 [Fragment::name(&self.name), Fragment::name(&dropped.remove(old)), sql_type];
